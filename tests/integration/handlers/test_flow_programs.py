@@ -4,20 +4,17 @@ The tool's own log, the steps' log and the topic decide. FLOW_SEEDS=7:9 selects 
 """
 
 import collections
-import http.server
 import json
 import os
 import random
 import signal
-import threading
 import time
 from pathlib import Path
 
 import pytest
-from confluent_kafka.admin import NewTopic
 
 from tests.integration.handlers.flow_programs import all_actions, generate
-from tests.lib.stack import HOST
+from tests.integration.handlers.flow_site import Service, configuration, deploy, prepare, published
 
 HANDLERS = "plugin", "plugin", "program", "program", "plugin"
 # A pod runs each release in turn, and then gets the signal.
@@ -28,57 +25,6 @@ STATES = """SELECT t.task_id, r.status,
 
 HELD = """SELECT operation_id, request_digest FROM @schema@.tool_operations
           WHERE status = 'prepared' AND approval = 'pending' AND created_at < now() - interval '1 second'"""
-
-
-class Service(http.server.ThreadingHTTPServer):
-    """The tools `act` and `undo`. It answers each idempotency key once, and numbers the effects."""
-
-    request_queue_size = 128
-
-    def __init__(self):
-        self.lock, self.answers, self.serial = threading.Lock(), {}, 0
-        self.standing = collections.defaultdict(list)  # by task and name
-        self.repaired, self.undone, self.surplus_undos = set(), set(), []
-        service = self
-
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_POST(self):
-                request = json.loads(self.rfile.read(int(self.headers["content-length"])))
-                if request["outcome"] == "slow":
-                    time.sleep(0.2)
-                status, body = service.answer(self.path, self.headers["idempotency-key"], request)
-                self.send_response(status)
-                self.send_header("content-length", str(len(body)))
-                self.end_headers()
-                self.wfile.write(body.encode())
-
-            def log_message(self, *_):
-                pass
-
-        super().__init__((HOST, 0), Handler)
-
-    def handle_error(self, *_):
-        """A killed pod resets its connections."""
-
-    def answer(self, path, key, request):
-        with self.lock:
-            if key not in self.answers:
-                self.answers[key] = self.act(path, request)
-            return self.answers[key]
-
-    def act(self, path, request):
-        root, effects = request["task"].split("+")[0], self.standing[request["task"], request["name"]]
-        if path == "/undo":
-            self.undone.add(root)
-            if not effects:
-                self.surplus_undos.append(request)
-            del effects[-1:]
-            return 200, "{}"
-        if request["outcome"] == "refused" or (request["outcome"] == "fails" and root not in self.repaired):
-            return 400, "{}"
-        self.serial += 1
-        effects.append(self.serial)
-        return 200, json.dumps({"effect": self.serial})
 
 
 class Task:
@@ -179,21 +125,6 @@ class Task:
                     yield f"part {part} of {key} was executed {steps[f'{key} {part}']} times"
 
 
-def configuration(site, service):
-    text = f"[ingest]\nenabled = false\n[publish]\ntopics = {site.topic('news')}\n[pool]\nundo_delay_ms = 0\n"
-    text += "[lease]\nttl_ms = 6500\nheartbeat_ms = 1000\nheartbeat_timeout_ms = 2000\n"
-    text += "[dispatch]\nclaim_ttl_ms = 6000\nretry_ms = 100\n[sweep]\ninterval_ms = 200\n"
-    common = "retry_ms = 100\nretry_max_ms = 1000"
-    text += f"[handler.plugin]\n{common}\nkind = plugin\nlibrary = {site.build}/tests/libflow_plugin.so\n"
-    text += f"[handler.program]\n{common}\nkind = exec\nprocesses = 1\n"
-    text += f"command = {site.build}/tests/flow_program\nenv = FLOW_RELEASE FLOW_STEPS FLOW_TOPIC\n"
-    for tool in "act", "undo":
-        text += f"[tool.{tool}]\nkind = http\nurl = http://{HOST}:{service.server_port}/{tool}\n"
-        text += "allow_private = true\ncapability = idempotency_key\nretention_ms = 24h\ntimeout_ms = 3000\n"
-        text += "connect_timeout_ms = 2000\nreplays_errors = true\n"
-    return text
-
-
 def operate(site, tasks):
     """One round of signals, cancellations and decisions. Returns the tasks that have not succeeded."""
     states = {row.task_id: (row.status, row.busy) for row in site.db.sql(STATES)}
@@ -212,34 +143,24 @@ def operate(site, tasks):
 
 
 def run_programs(site, service, seeds):
-    steps = Path(site.folder, "steps")
-    steps.touch()
-
-    def deploy(release):
-        environment = {"FLOW_RELEASE": release, "FLOW_STEPS": str(steps), "FLOW_TOPIC": site.topic("news")}
-        pod = site.start_pod(configuration(site, service), **environment)
-        since = site.db.one("SELECT now()")
-        site.until(f"EXISTS (SELECT FROM @schema@.pod_reports WHERE seen_at > '{since}' AND expires_at > now())")
-        return pod
-
+    text = configuration(site, service)
     tasks, unfinished = [], []
     for number, (release, end) in enumerate(DEPLOYS):
-        pod = deploy(release)
+        pod = deploy(site, text, release)
         added = [Task(site, service, seed) for seed in seeds[number :: len(DEPLOYS)]]
         tasks, unfinished = tasks + added, unfinished + added
         for _ in range(4):
             unfinished = operate(site, unfinished)
         pod.send_signal(end)
         assert pod.wait(90) == (0 if end == signal.SIGTERM else -end)
-    pod = deploy("patched")
+    pod = deploy(site, text, "patched")
     deadline = time.monotonic() + 240
     while unfinished := operate(site, unfinished):
         assert time.monotonic() < deadline, [site.cli("show", task.id)[:1000] for task in unfinished]
-    site.until("NOT EXISTS (SELECT FROM @schema@.outbox_events)")
-    messages = collections.Counter(record.key().decode() for record in site.read("news", 1, settle=True))
+    messages = published(site)
     pod.terminate()
     assert pod.wait(90) == 0
-    executed = collections.Counter(steps.read_text().splitlines())
+    executed = collections.Counter(Path(site.folder, "steps").read_text().splitlines())
     kills = sum(end == signal.SIGKILL for _, end in DEPLOYS)
     return tasks, messages, [text for task in tasks for text in task.violations(messages, executed, kills)]
 
@@ -250,12 +171,7 @@ def run_programs(site, service, seeds):
 def test_nothing_is_doubled_or_lost(new_site, tmp_path, seeds):
     first, last = map(int, seeds.split(":"))
     with new_site(tmp_path, log_level="info") as site, Service() as service:
-        threading.Thread(target=service.serve_forever, daemon=True).start()
-        site.cleanup.callback(service.shutdown)
-        site.build = Path(site.build).resolve()
-        site.create_topics("news")
-        state = NewTopic(site.topic("relay." + site.topic("news")), 1, 1, config={"cleanup.policy": "compact"})
-        site.admin.create_topics([state])[state.topic].result(60)
+        prepare(site, service)
         tasks, messages, violations = run_programs(site, service, range(first, last + 1))
         print(sum((task.retries for task in tasks), collections.Counter()), f"{service.serial} effects")
         assert violations == []
