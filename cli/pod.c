@@ -576,8 +576,22 @@ static void watch_memory(const struct config *cfg)
                   LOG_BOOL("kills_largest_child", guarded));
 }
 
+// Other commands may read a test's configuration, so only a pod refuses this option.
+static bool may_skip_time(const struct config *cfg)
+{
+    for (size_t i = 0; i < cfg->n_handlers && !cfg->pod.development; i++)
+        if (cfg->handlers[i].time_skipping) {
+            say_error("remove the option, which is for tests under holdfast up",
+                      "handler.%s.time_skipping needs pod.development", cfg->handlers[i].name);
+            return false;
+        }
+    return true;
+}
+
 int pod_run(const struct config *cfg, bool started_by_up)
 {
+    if (!may_skip_time(cfg))
+        return EXIT_CANNOT_RUN;
     log_set_level((enum log_level)cfg->log.level);
     log_set_pod(cfg->pod.name);
     seal_log_start(cfg);

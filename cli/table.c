@@ -805,6 +805,7 @@ const struct command command_table[] = {
              {"failed", 0, NULL, "check what a retry of each failed run would replay instead"},
              {"ended-since", 0, "TIME", "with --failed, only runs that ended at or after TIME"}),
      EXAMPLES_AND_JSON({"holdfast replay app.py -c holdfast.conf", "before a deploy"},
+                       {"holdfast replay -c holdfast.conf", "check the handlers in C too"},
                        {"holdfast replay app.py --failed --ended-since 2h", "before a bulk retry"},
                        {"holdfast replay app.py --export histories", "save fixtures for tests"})},
     {"topics apply", "", 0, 0, command_topics_apply, "create missing Kafka topics",

@@ -67,15 +67,16 @@ expect unlabelled 1 "reserve charge refund release"
 expect interrupted 1 "reserve charge label refund release"
 expect unshipped 1 "reserve charge label refund release"
 
-# subscribe TASK TOOL_THAT_REFUSES WAITS_TO_SKIP
+# subscribe TASK TOOL_THAT_REFUSES FIRST_EFFECT WAITS_TO_SKIP
 subscribe() {
     holdfast submit --task "$1" --handler subscription --input "{\"id\": \"$1\", \"refuse\": \"$2\"}" >/dev/null
-    for _ in $(seq "$3"); do
+    reach "$1" "$3"
+    for _ in $(seq "$4"); do
         holdfast signal "$1" holdfast.skip >/dev/null
     done
 }
 
-subscribe renewed nothing 12
-subscribe lapsed charge 1
+subscribe renewed nothing charge 12
+subscribe lapsed charge remind 1
 expect renewed 0 "$(yes charge | head -n 12 | paste -s -d ' ' -)"
 expect lapsed 1 "remind"

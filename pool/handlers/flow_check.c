@@ -2,6 +2,8 @@
 
 #include <dlfcn.h>
 #include <errno.h>
+#include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -17,7 +19,8 @@
 #include "schemas/messages/journal.h"
 #include "sdk/c/include/holdfast/plugin.h"
 
-#define ANSWER_US (60 * CLOCK_SECOND)
+#define ANSWER_SECONDS 60
+#define ANSWER_US (ANSWER_SECONDS * CLOCK_SECOND)
 
 static const char unanswered[] =
     "it gave no answer; it has crashed, or was not built with the flow.h of this release";
@@ -163,6 +166,36 @@ static const char *open_plugin(struct flow_checker *checker)
     return error;
 }
 
+static char last_words[400];
+
+static void exit_with_last_words([[maybe_unused]] int number)
+{
+    (void)!write(STDERR_FILENO, last_words, strlen(last_words));
+    _exit(2);
+}
+
+/* A plugin shares this process, so its crash or hang has to be reported from a signal handler. */
+static void call_guarded(const struct flow_checker *checker, const struct flow_check *check,
+                         struct plugin_call *call)
+{
+    static const int fatal[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGALRM};
+    const struct sigaction report = {.sa_handler = exit_with_last_words};
+    struct sigaction before[COUNT_OF(fatal)];
+    (void)snprintf(last_words, sizeof last_words,
+                   "holdfast: handler %s has crashed or taken over %d s at task %.200s\n",
+                   checker->handler->name, ANSWER_SECONDS,
+                   json_write(json_get(check->context, "task_id"), call->arena).p);
+    for (size_t i = 0; i < COUNT_OF(fatal); i++)
+        (void)sigaction(fatal[i], &report, &before[i]);
+    (void)alarm(ANSWER_SECONDS);
+    c_locale_leave();
+    checker->plugin->step(checker->state, &call->step);
+    (void)c_locale_enter();
+    (void)alarm(0);
+    for (size_t i = 0; i < COUNT_OF(fatal); i++)
+        (void)sigaction(fatal[i], &before[i], NULL);
+}
+
 static const char *check_with_plugin(struct flow_checker *checker, struct flow_check *checks,
                                      size_t n, struct arena *arena)
 {
@@ -173,9 +206,7 @@ static const char *check_with_plugin(struct flow_checker *checker, struct flow_c
         struct plugin_call call = {.step = {get, decide, fail, should_stop},
                                    .arena = arena,
                                    .context = context_to_check(&checks[i], arena)};
-        c_locale_leave();
-        checker->plugin->step(checker->state, &call.step);
-        (void)c_locale_enter();
+        call_guarded(checker, &checks[i], &call);
         if (!judge(&checks[i], call.answer, arena))
             return unanswered;
     }

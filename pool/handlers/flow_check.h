@@ -19,7 +19,8 @@ bool flow_check_applies(const struct json_value *context, struct arena *arena);
 struct flow_checker *flow_checker_new(const struct config_handler *handler, struct arena *arena);
 
 /* Blocks until the handler has answered all checks. Returns NULL, or why it has not. Results live
- * in `arena`. A program has 60 s for each answer. */
+ * in `arena`. Each answer may take 60 s. If a plugin crashes or takes longer, the process prints
+ * that and exits with 2. */
 const char *flow_check(struct flow_checker *checker, struct flow_check *checks, size_t n,
                        struct arena *arena);
 

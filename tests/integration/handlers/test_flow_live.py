@@ -169,10 +169,18 @@ def test_replay_does_not_pass_a_handler_that_cannot_check(site, kind):
     assert "with the flow.h of this release" in refused.stderr
 
 
+def test_replay_names_the_run_at_which_a_plugin_crashes(site, monkeypatch):
+    start_pod(site, "plugin")
+    submit(site, "paid", PAY, WAIT)
+    await_parked(site, 1)
+    monkeypatch.setenv("FLOW_RELEASE", "crashes")
+    assert 'handler job has crashed or taken over 60 s at task "paid"' in site.holdfast("replay", code=2).stderr
+
+
 def test_only_a_pod_in_development_skips_time(site):
     config = site.write_config(configuration(site, "plugin", "time_skipping = true"), "production")
-    refused = site.holdfast("config", "check", "--set", "pod.development=false", config=config, code=None)
-    assert refused.returncode != 0 and "time_skipping needs pod.development" in refused.stderr
+    refused = site.holdfast("run", "--set", "pod.development=false", config=config, code=2)
+    assert "time_skipping needs pod.development" in refused.stderr
     start_pod(site, "plugin", "time_skipping = true")
     month = {"op": "sleep", "id": "month", "ms": 30 * 86_400_000}
     submit(site, "year", loop(2, month), WAIT)

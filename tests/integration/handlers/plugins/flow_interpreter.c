@@ -1,7 +1,7 @@
 /* Executes the program in its input; see flow_programs.py. It is built for both versions of flow.h.
  * FLOW_RELEASE stands for the deployed code: "patched" has guarded calls, and "bad" changes the
  * past of every run. "undos" gives every call an undo, and "repriced" also changes its request.
- * Steps append to the file FLOW_STEPS. */
+ * "crashes" aborts. Steps append to the file FLOW_STEPS. */
 #include <holdfast/flow.h>
 
 #include <fcntl.h>
@@ -230,6 +230,8 @@ static bool has_own_journal(struct hf *f)
 static void interpret(struct hf *f)
 {
     struct run run = {f, hf_get_string(f, f->input, "/task"), yyjson_mut_obj(f->doc)};
+    if (is_release("crashes"))
+        abort();
     if (is_release("bad") && has_own_journal(f))
         hf_publish(f, "bad", getenv("FLOW_TOPIC"), "bad", f->input);
     if (!execute(&run, hf_get(f->input, "/program"), ""))

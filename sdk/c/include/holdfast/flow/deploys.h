@@ -70,6 +70,11 @@ HFI_PRIVATE void hfi_compare_with_mark(struct hfi_pass *pass)
                               skipped->name));
     else if (added != NULL)
         hfi_diverge(pass, added, "the code names this action in a part that the run has passed");
+    else if (skipped != NULL && pass->unreadable.text[0] != '\0')
+        hfi_diverge(pass, skipped->name,
+                    hf_format(&pass->shown, "the code stops before this action, at %s",
+                              hfi_valid_text(&pass->memory, pass->unreadable.text,
+                                             sizeof pass->unreadable.text)));
     else if (skipped != NULL)
         hfi_diverge(pass, skipped->name, "the code no longer reaches this action");
     else
