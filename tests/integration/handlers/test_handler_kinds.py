@@ -270,7 +270,7 @@ def thread_count(pod):
 def test_200_handlers_share_threads_and_a_slow_one_blocks_only_itself(site):
     http = f"kind = http\nsecret_file = {file(site, 'secret')}\nurl = http://127.0.0.1:{site.service.port}"
     plugin = f"kind = plugin\nlibrary = {file(site, 'plugin/primes.so')}"
-    program = f"command = {sys.executable} -S {HERE}/kinds_handler.py"
+    program = f"kind = exec\ncommand = {sys.executable} -S {HERE}/kinds_handler.py"
     kinds = {"command": site.shell, "http": http, "plugin": plugin, "exec": program}
     handlers = {f"{kind}{n}": options for kind, options in kinds.items() for n in range(50)}
     handlers["command0"] += "\nprocesses = 20"

@@ -266,6 +266,8 @@ def test_unsupported_formats_are_named(shop):
 def test_commands_find_any_task_id(shop, name):
     cli(shop, "submit", "--task", name, "--request-id", name, "--handler", "echo", "--input", '{"numbers": []}')
     run = shop.await_run(name, "running")
+    # A signal that arrived before this wait would end the run.
+    shop.until(f"wait_signal = 'go' FROM @schema@.agent_runs WHERE run_id = '{run}'")
     assert name in cli(shop, "show", name)
     assert "delivered" in cli(shop, "signal", name, "other")
     assert "delivered" in cli(shop, "signal", str(run), "other")

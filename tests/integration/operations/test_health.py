@@ -303,7 +303,7 @@ def test_an_open_enqueue_defers_only_its_own_record(site):
     with contextlib.closing(site.db.another()) as application:
         application.begin()
         for task in "held", *controls:
-            application.sql("SELECT @iface@.enqueue('plan', task_id => %s)", task)
+            application.sql("SELECT @iface@.enqueue('plan', %s::jsonb, task_id => %s)", '{"steps": []}', task)
         for task, record in controls.items():
             site.produce("tasks", "one partition", {"task_id": task} | record)
         for task in "held", "next":

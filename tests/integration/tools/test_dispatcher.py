@@ -14,7 +14,7 @@ BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
 
 def tool(remote, path="/pay", **members):
     members = {"kind": "http", "url": remote.url + path, "allow_private": "true", "timeout_ms": 20000} | members
-    if "query_url" in members:
+    if "query_url" in members and "state" not in members:
         members["state_succeeded"] = "found"
     return "[tool.pay]\n" + "\n".join(f"{name} = {value}" for name, value in members.items())
 
@@ -169,7 +169,8 @@ def test_taken_is_not_done(house, remote):
     remote.script("/jobs/job-7", {"status": 202, "body": "{}", "retry_after": "1"},
                   {"status": 200, "body": '{"id":"job-7","state":"completed"}'})
     [asked] = house.register(house.run_of("t1"), ["a"], capability="query", declaration={"capability": "query", "state": "/state"})
-    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, capability="query", query_url=remote.url + "/jobs/{remote_id}"))
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP,
+                    tool(remote, capability="query", query_url=remote.url + "/jobs/{remote_id}", state="/state"))
     row = house.await_status(asked, "succeeded")
     assert (row.attempts, row.remote_id, row.result["state"]) == (1, "job-7", "completed")
     seen = [e.detail["evidence"] for e in house.evidence(asked) if e.kind in ("unknown", "query")]
