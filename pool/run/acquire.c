@@ -558,6 +558,7 @@ void *acquire_run(void *pool)
     while (!atomic_load(&p->stopping) && fence_connect(a.fence, CLOCK_SECOND) != OUTCOME_OK)
         log_event(LOG_WARN, "acquire.waits_for_database", LOG_TEXT("detail", fence_error(a.fence)));
     builds_announce(p, a.fence);
+    a.notices.generation = fence_generation(a.fence);
     moves_open(p);
     register_names(p, a.fence);
     if (!atomic_load(&p->stopping))

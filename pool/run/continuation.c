@@ -39,7 +39,8 @@ void continuation_note_size(const struct session *s, struct decision *d)
 {
     size_t loaded = s->history != NULL ? (size_t)s->history->bytes : s->operations.n;
     size_t bytes = s->live.replays ? s->operations.n + s->journal.n : loaded + s->live.bytes;
-    d->large |= !s->live.warned && span_is_null(d->finish) && bytes + d->journal.text.n > WARN_BYTES;
+    d->large |=
+        !s->live.warned && span_is_null(d->finish) && bytes + d->journal.text.n > WARN_BYTES;
 }
 
 void continuation_committed(struct session *s, const struct commit_request *r)

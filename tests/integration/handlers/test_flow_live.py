@@ -65,16 +65,11 @@ def site(new_site, tmp_path):
 
 
 def test_steps_and_calls_with_undos_need_one_lease_and_no_load_of_the_history(site):
-    start_pod(site, "plugin", "[pool]\nlive_ms = 60000")
-    # A pod's first look for notices makes it read its runs again.
-    submit(site, "first", WAIT)
-    site.until("EXISTS (SELECT FROM @schema@.agent_runs WHERE wait_signal IS NOT NULL)")
-    site.cli("signal", "first", "go")
-    site.await_run("first", "succeeded")
     site.db.sql("DROP FUNCTION @schema@.journal_of")
     site.db.sql("""CREATE FUNCTION @schema@.journal_of(uuid, bigint, bigint)
                    RETURNS TABLE (depth integer, run_id uuid, revision bigint, entries jsonb)
                    LANGUAGE plpgsql AS 'BEGIN RAISE ''the history was loaded''; END'""")
+    start_pod(site, "plugin", "[pool]\nlive_ms = 60000")
     submit(site, "long", loop(50, STEP), loop(5, PAY))
     assert leases(site, site.await_run("long", "succeeded")) == 1
     assert len(executed_steps(site)) == 50

@@ -177,7 +177,7 @@ def test_a_callback_that_the_database_keeps_waiting_holds_nothing_else(house):
 
 @pytest.mark.full
 def test_a_pod_ends_while_a_callback_stands(house):
-    pod, said = standing(house, "[pool]\ngrace_ms = 1000")
+    pod, said = standing(house, "[pool]\ngrace_ms = 1000\n[dispatch]\ngrace_ms = 1000")
     assert post(house, said).status_code == 503
     pod.terminate()
     assert pod.wait(1 + 20 + 9) == 0, house.logs()[-4000:]   # grace_ms and 20 s are promised

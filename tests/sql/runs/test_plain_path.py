@@ -245,7 +245,7 @@ def calls(journal):
         claim = {"operation_id": intent(RUN, step)["operation_id"], "owner": f"d/{uuid.UUID(int=revision)}"}
         return claim | {"revision": 1, "attempt": 1, "result": {"ok": 1}, "evidence": {"status": 200}, "token": TOKEN}
 
-    yield "commit", lambda: call(1, "c0")
+    yield "commit", lambda: call(1, "c0") | {"notes": journal and {"replays": True}}
     yield "result", lambda: result(1, "c0")
     yield "commit", lambda: write(2)
     yield "commit", lambda: call(3, "c1")
