@@ -429,13 +429,13 @@ def main():
     parser.add_argument("--binary", metavar="PATH", default=HOLDFAST, help="the holdfast program (default: that of the bench build)")
     group = parser.add_argument_group("peers, scale, capacity, effects, cost and latency")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
-                       "tool-calls: http, https; capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
+                       "tool-calls: http, https; capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput, http; "
                        "neighbours: ready, leases, all, rebalance and others; "
                        "latency: noop20, call20, noop100, call100, call300, sequence, backlog; "
                        "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
                        "latency: even, random, fleet, standby, distant; end-to-end: holdfast, at-least-once, restate; "
-                       "effects: holdfast, go, java, restate, restate-intent, temporal; cost: holdfast, 0.6.0, or an earlier release (default: all but those)")
+                       "effects: holdfast, go, java, c, restate, restate-intent, temporal; cost: holdfast, 0.6.0, or an earlier release (default: all but those)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")
     group.add_argument("--write", action="store_true", help="peers, capacity: put the results into the docs")
