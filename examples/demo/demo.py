@@ -221,6 +221,8 @@ url = {url}
 allow_private = true
 capability = idempotency_key
 retention_ms = 3600000
+replays_errors = true
+replayed_header = Idempotent-Replayed
 timeout_ms = 2500
 connect_timeout_ms = 1000
 """

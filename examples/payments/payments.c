@@ -12,7 +12,7 @@
 //   {…}}
 //
 //   ?delay_ms=1500    executes at once, answers later
-//   ?decline=1        402, and nothing is executed
+//   ?decline=1        402, marked as replayed, and nothing is executed
 //
 // One thread a connection, one lock over the ledger: simple, because it is an example.
 #include <microhttpd.h>
@@ -169,6 +169,7 @@ static void post(struct MHD_Connection *connection, const struct request *r, boo
         say(a, 400, "a usable Idempotency-Key is missing");
     } else if (MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "decline") != NULL) {
         say(a, 402, "declined");
+        a->replayed = true; // every earlier attempt with this key was declined too
     } else {
         pay(r, key, once, a);
     }
