@@ -28,8 +28,9 @@ END $$;
 -- The holder {run, owner, epoch} reports that its build cannot replay the run, with {step, detail}. With {input: true}
 -- it rejected the input, which may be invalid for any build, so the run never waits. {action} is the step's name even
 -- with encryption, and {task_input: true} says that the input was not a signal's, so a build has accepted it if the run has a
--- journal. With {recheck: true}, the handler has no SDK, and the outcome is never no_build. With encryption, {failure} replaces
--- step and detail: the encrypted error as JSON text, which becomes the last error of a run that waits.
+-- journal. With {recheck: true}, the handler has no SDK, and the outcome is never no_build. With encryption,
+-- {failure} replaces step and detail: the encrypted error as JSON text, which becomes the last error of a
+-- run that waits.
 -- Returns {outcome}:
 --   released    ready for another live build, and the attempt does not count; also if the lease was given back before
 --   waiting     parked until a new build appears or the run's deadline passes

@@ -132,7 +132,8 @@ BEGIN
                                         AND g.declaration ->> 'kind' IN ('plugin', 'exec'))
                            THEN jsonb_build_object('labels', coalesce(d.labels, '{}'), 'checkpoint',
                                     -- A resumed checkpoint is encrypted for an earlier run.
-                                    CASE WHEN r.status = 'failed' OR r.prev_run_id IS NOT NULL AND r.checkpoint ? '$sealed'
+                                    CASE WHEN r.status = 'failed'
+                                              OR r.prev_run_id IS NOT NULL AND r.checkpoint ? '$sealed'
                                          THEN '{}' ELSE r.checkpoint END)
                            ELSE '{}' END
                    || CASE WHEN r.entity_key IS NULL THEN '{}' ELSE jsonb_build_object('entity', @schema@.entity_state(r.entity_key)) END
