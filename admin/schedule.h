@@ -17,7 +17,9 @@ struct admin_reply admin_schedule_list(struct admin *a, struct span tenant);
 // The same with each schedule's input, which is masked, and null for viewers.
 struct admin_reply admin_schedules(struct admin *a, struct span tenant);
 // Creates a task now, even if the schedule is paused. Reply: {"outcome", "run_id", "task_id"}.
-struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struct span name);
+// A `request_id`, which may be null, creates one task at most.
+struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struct span name,
+                                      struct span request_id);
 
 // Fires the past times of `query`, {tenant, name, since, until}, that have had no task. Replies
 // with {created, skipped}. It can be repeated after a failure. With {dry_run: true} it changes

@@ -520,7 +520,8 @@ const struct command command_table[] = {
     {"schedule run", "NAME", 1, 1, command_schedule_run, "create a schedule's task now (operator)",
      "Also works while the schedule is paused. The overlap policy applies, and the next firing\n"
      "does not change.",
-     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
+             {"request-id", 0, "ID", "idempotency key: the same key never creates two tasks"}),
      EXAMPLES_AND_JSON({"holdfast schedule run report", "without waiting for the next firing"})},
     {"schedule backfill", "NAME", 1, 1, command_schedule_backfill,
      "fire a schedule for past times (operator)",

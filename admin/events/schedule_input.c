@@ -88,13 +88,16 @@ static struct admin_reply fire(struct admin *a, const struct json_value *query)
     return reply;
 }
 
-struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struct span name)
+struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struct span name,
+                                      struct span request_id)
 {
     const struct json_value *query =
         value_with_text(a->arena, value_with_text(a->arena, NULL, "name", name), "tenant",
                         span_is_null(tenant) ? SPAN_LIT("default") : tenant);
     if (!admin_audit_begin(a, a->actor, "runSchedule", query))
         return a->failure;
+    query = value_with_text(a->arena, query, "request_id", request_id);
+    query = value_with_text(a->arena, query, "by", span_of(a->actor.by));
     return admin_audit_end(a, fire(a, query));
 }
 

@@ -364,7 +364,7 @@ static struct admin_reply control_schedule(struct api_call *c)
 static struct admin_reply run_schedule_now(struct api_call *c)
 {
     return admin_schedule_run(c->admin, value_text(c->params, "tenant"),
-                              value_text(c->params, "name"));
+                              value_text(c->params, "name"), value_text(c->body, "request_id"));
 }
 
 static struct admin_reply get_gate(struct api_call *c)

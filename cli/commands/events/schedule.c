@@ -163,7 +163,8 @@ int command_schedule_run(struct invocation *inv)
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     struct span name = span_of(invocation_argument(inv, 0));
-    return session_finish(inv, admin_schedule_run(&a, tenant_of(inv), name), print_fired);
+    struct span id = value_utf8(a.arena, span_of(invocation_value(inv, "request-id")));
+    return session_finish(inv, admin_schedule_run(&a, tenant_of(inv), name, id), print_fired);
 }
 
 static void print_backfilled(const struct admin_reply *r)

@@ -57,3 +57,18 @@ def test_a_stored_policy_is_kept_and_batches_overlap(db):
     declare(db, "batches", flow={"batch_size": 10, "batch_wait_ms": 1000})
     asked = [{}, {"overlap": "allow"}, {}, {"name": "b", "handler": "batches"}]
     assert [define(db, **options).schedule["overlap"] for options in asked] == ["wait", "allow", "allow", "allow"]
+
+
+def test_a_request_id_starts_one_run(db):
+    def run_now(name, request_id):
+        query = {"tenant": "default", "input": "{}", "run": str(uuid.uuid4())}
+        return call(db, "admin_run_schedule", name=name, request_id=request_id, **query)
+
+    declare(db)
+    for name in "s", "other":
+        define(db, name=name, cron="@yearly", overlap="allow")
+    first = run_now("s", "a")
+    assert run_now("s", "a") == first | {"outcome": "duplicate", "first_outcome": "created"}
+    assert run_now("other", "a")["outcome"] == "request_conflict"
+    assert run_now("s", "b")["outcome"] == "created"
+    assert len(db.claim("pod")) == 2

@@ -20,7 +20,9 @@ END $$;
 --
 -- Fires {tenant, name} once, as the run {run} with {input} (JSON text, encrypted for that run). The next firing does not
 -- change, and the overlap policy applies. Returns {outcome, run_id, task_id}: created, missing or task_active.
--- Errors: 25001, 55P03. Locks: the schedule; those of give_way().
+-- A {request_id} that has created a task is answered with duplicate and that task, or with request_conflict if it was
+-- used for anything else. Both have first_outcome.
+-- Errors: 22023, 25001, 40001, 55P03. Locks: the schedule; those of give_way().
 CREATE OR REPLACE FUNCTION @iface@.admin_run_schedule(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -30,14 +32,27 @@ SET lock_timeout = '2s'
 AS $$
 DECLARE
     v_run  uuid := p_query ->> 'run';
+    v_key  text := 'r:' || (p_query ->> 'request_id');
     v_task text;
+    q      @schema@.requests;
     s      @schema@.schedules;
     t      timestamptz;
 BEGIN
     PERFORM @schema@.read_committed('admin_run_schedule');
+    IF length(p_query ->> 'request_id') NOT BETWEEN 1 AND 200 THEN
+        RAISE EXCEPTION 'request_id must have 1 to 200 characters' USING ERRCODE = '22023';
+    END IF;
     SELECT * INTO s FROM @schema@.schedules x WHERE x.tenant_id = p_query ->> 'tenant' AND x.name = p_query ->> 'name' FOR UPDATE;
     IF NOT FOUND THEN
         RETURN QUERY SELECT '{"outcome": "missing"}'::jsonb;
+        RETURN;
+    END IF;
+    SELECT * INTO q FROM @schema@.requests x WHERE x.tenant_id = s.tenant_id AND x.request_key = v_key;
+    IF FOUND THEN
+        PERFORM @schema@.write_barrier();
+        RETURN QUERY SELECT jsonb_build_object(
+            'outcome', CASE q.digest WHEN 'schedule:' || s.name THEN 'duplicate' ELSE 'request_conflict' END,
+            'first_outcome', q.outcome, 'run_id', q.run_id, 'task_id', q.task_id);
         RETURN;
     END IF;
     PERFORM @schema@.replace_firing(s);
@@ -55,5 +70,8 @@ BEGIN
         ARRAY[jsonb_build_object('schedule', s.name)], NULL, NULL, NULL);
     PERFORM @schema@.queue_firing(s, v_run) WHERE @schema@.queues_firings(s);
     UPDATE @schema@.schedules x SET last_run_id = v_run WHERE x.firing_id = s.firing_id;
+    PERFORM @schema@.keep_requests(t, 'submit', ARRAY[s.tenant_id], ARRAY[v_key], ARRAY['schedule:' || s.name], NULL,
+                                   ARRAY[v_task], ARRAY[v_run], '{created}', NULL, ARRAY[p_query ->> 'by'])
+    WHERE v_key IS NOT NULL;
     RETURN QUERY SELECT jsonb_build_object('outcome', 'created', 'run_id', v_run, 'task_id', v_task);
 END $$;
