@@ -196,9 +196,11 @@ const struct command command_table[] = {
      EXAMPLES({"holdfast export --ended-since 30d >events.jsonl", "rebuild a consumer"})},
     {"failures", "", 0, 0, command_failures,
      "group failed runs, failing runs and failing calls by error",
-     "Errors that differ only in numbers and IDs form one group. The largest group comes first.\n"
+     "Errors that differ only in numbers and IDs form one group, but status and error codes, as in\n"
+     "\"returned 503\" or \"code 40001\", keep them apart. The largest group comes first.\n"
      "Pass the ID of a group of runs to list, bulk retry or bulk cancel, and that of calls to\n"
-     "op export or bulk resolve, as --group. Only --handler, --tenant and --task filter calls.",
+     "op export or bulk resolve, as --group. Only --handler, --tool, --tenant and --task filter\n"
+     "calls.",
      OPTIONS(OPTIONS_RUNS, OPTION_LATEST,
              {"limit", 'n', "N", "count the newest N failed runs (default: 10000)"}),
      EXAMPLES_AND_JSON({"holdfast failures --ended-since 1h", "find the error behind a spike"})},

@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "schemas/codec/canon.h"
 
-enum { MESSAGE_BYTES = 300, GROUP_DIGITS = 12 };
+enum { MESSAGE_BYTES = 300, GROUP_DIGITS = 12, SHORT_CODE = 3, LONG_CODE = 9 };
 
 static struct span value_text(const struct json_value *object, const char *key)
 {
@@ -66,23 +66,57 @@ static bool is_word_byte(char c)
     return isalnum((unsigned char)c) || (c != '\0' && strchr("-_.@", c) != NULL);
 }
 
-// Also as the end of a word, as in status_code and statusCode.
-static bool introduces_code(struct span word)
+static bool ends_with(struct span word, const char *end)
 {
-    static const char *const words[] = {"http", "status", "code", "errno", "error", "signal"};
-    for (size_t i = 0; i < COUNT_OF(words); i++)
-        if (word.n >= strlen(words[i]) &&
-            strncasecmp(word.p + word.n - strlen(words[i]), words[i], strlen(words[i])) == 0)
-            return true;
-    return false;
+    return word.n >= strlen(end) &&
+           strncasecmp(word.p + word.n - strlen(end), end, strlen(end)) == 0;
 }
 
-// Replaces words that differ from run to run (numbers, IDs, addresses), but keeps "HTTP 503".
-static void add_pattern(struct text *pattern, struct span text)
+// Whether `end` is the word or its last part, as in status_code and statusCode but not in barcode.
+static bool has_last_part(struct span word, const char *end)
+{
+    if (!ends_with(word, end))
+        return false;
+    const char *part = word.p + word.n - strlen(end);
+    return part == word.p || !isalpha((unsigned char)part[-1]) ||
+           (isupper((unsigned char)part[0]) && islower((unsigned char)part[-1]));
+}
+
+// The longest code that can follow `label` and `gap`. What follows "KeyError:" or "Error:" is a
+// message, which may begin with an ID.
+static size_t longest_code(struct span label, struct span gap)
+{
+    static const char *const labels[] = {"http", "status", "code", "errno", "sqlstate", "signal"};
+    size_t longest = !ends_with(label, "error") ? 0
+                     : span_eq_text(gap, " ")   ? LONG_CODE
+                                                : SHORT_CODE;
+    for (size_t i = 0; i < COUNT_OF(labels); i++)
+        if (ends_with(label, labels[i]))
+            longest = has_last_part(label, labels[i]) ? LONG_CODE : SHORT_CODE;
+    return longest;
+}
+
+// A number from 300 to 599 that is reported, as in "returned 503", or begins a clause, as in
+// "payment failed: 503". In "order 503" it is an ID.
+static bool is_http_status(struct span word, struct span previous, struct span gap)
+{
+    static const char *const verbs[] = {"returned", "returns",  "responded", "response", "replied",
+                                        "answered", "received", "got",       "said",     "with"};
+    if (word.n != 3 || word.p[0] < '3' || word.p[0] > '5' || strspn(word.p, "0123456789") != 3)
+        return false;
+    for (size_t i = 0; i < COUNT_OF(verbs); i++)
+        if (has_last_part(previous, verbs[i]))
+            return true;
+    return span_is_null(previous) || span_eq_text(gap, ": ") || span_eq_text(gap, " (") ||
+           span_eq_text(gap, " [");
+}
+
+// Replaces words that differ from run to run (numbers, IDs, addresses), but keeps codes.
+static void add_pattern(struct text *pattern, struct span text, bool is_message)
 {
     struct span previous = SPAN_NULL;
-    for (size_t at = 0; at < text.n;) {
-        struct span word = {text.p + at, 0};
+    for (size_t at = 0, gap_start = 0; at < text.n;) {
+        struct span word = {text.p + at, 0}, gap = {text.p + gap_start, at - gap_start};
         bool varies = false;
         for (; at < text.n && is_word_byte(text.p[at]); at++, word.n++)
             varies |= isdigit((unsigned char)text.p[at]) || text.p[at] == '@';
@@ -90,10 +124,12 @@ static void add_pattern(struct text *pattern, struct span text)
             text_add_char(pattern, text.p[at++]);
             continue;
         }
-        size_t length = word.n - (word.p[word.n - 1] == '.'); // without a full stop
-        bool is_code = length <= 3 && introduces_code(previous);
+        gap_start = at;
+        struct span bare = {word.p, word.n - (word.p[word.n - 1] == '.')}; // without a full stop
+        bool is_code = bare.n <= longest_code(previous, gap) ||
+                       (is_message && is_http_status(bare, previous, gap));
         text_add_span(pattern, varies && !is_code ? SPAN_LIT("#") : word);
-        if (!is_code || memchr(word.p, '.', length) == NULL) // skips the version in HTTP/1.1 503
+        if (!is_code || memchr(bare.p, '.', bare.n) == NULL) // skips the version in HTTP/1.1 503
             previous = word;
     }
     text_add_char(pattern, '\n');
@@ -113,8 +149,8 @@ struct span failure_group(struct span handler, const struct json_value *error, s
 {
     struct text pattern CLEANUP(text_free) = TEXT_EMPTY;
     text_addf(&pattern, "%.*s\n%.*s\n", SPAN_ARG(handler), SPAN_ARG(value_text(error, "reason")));
-    add_pattern(&pattern, value_text(error, "step"));
-    add_pattern(&pattern, value_text(error, "message"));
+    add_pattern(&pattern, value_text(error, "step"), false);
+    add_pattern(&pattern, value_text(error, "message"), true);
     struct digest digest = digest_bytes(text_span(&pattern));
     return arena_dup(arena, (struct span){digest.text + strlen("sha256:"), GROUP_DIGITS});
 }

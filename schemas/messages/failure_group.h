@@ -6,7 +6,8 @@
 
 // {"reason", "step", "message"} of a decrypted and masked failure.
 const struct json_value *failure_summary_of(const struct json_value *failure, struct arena *arena);
-// An ID that is equal for summaries that differ only in numbers and IDs. `error` may be NULL.
+// An ID that is equal for summaries that differ only in numbers and IDs, other than status and
+// error codes. `error` may be NULL.
 struct span failure_group(struct span handler, const struct json_value *error, struct arena *arena);
 
 #endif
