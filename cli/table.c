@@ -18,6 +18,7 @@
 #define OPTION_TIMEOUT {"timeout", 0, "TIME", "exit with 2 after this time: 90 (seconds), 5m (default: no limit)"}
 #define OPTIONS_RUNS \
     {"handler", 0, "NAME", "only this handler"}, \
+    {"tool", 0, "NAME", "only runs with a call of this tool that has not succeeded"}, \
     {"build", 0, "ID", "only runs that this build executed last"}, \
     {"tenant", 't', "NAME", "only this tenant (default: all tenants)"}, \
     {"task", 0, "TASK", "only this task"}, \

@@ -18,7 +18,7 @@ export const placesText = (/** @type {Record<string, number>} */ places = {}) =>
 /** The filter under which the server has counted the group. @param {import("./filters.js").Filter} filter @param {FailingGroup} group */
 function selection(filter, { group, tool }) {
   const applies = (/** @type {string} */ name) =>
-    tool ? ["handler", "tenant", "task"].includes(name) : !["limit", "ended_since"].includes(name);
+    tool ? ["handler", "tool", "tenant", "task"].includes(name) : !["limit", "ended_since"].includes(name);
   return { ...Object.fromEntries(Object.entries(filter).filter(([name]) => applies(name))), group: [group] };
 }
 

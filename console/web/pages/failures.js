@@ -34,6 +34,7 @@ export async function failuresPage(route) {
   });
   const fields = [
     textFilter(route, "Handler", "handler", { maxlength: 200, placeholder: "Any handler" }),
+    textFilter(route, "Tool", "tool", { maxlength: 200, placeholder: "Any tool" }),
     textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
     textFilter(route, "Label", "label", { maxlength: 400, placeholder: "key=value" }),
     selectFilter(route, "Ended", "ended_since", Object.entries(AGES)),

@@ -106,7 +106,7 @@ function links(kind, name, tenant, since) {
   const runs = (/** @type {Record<string, Parameter>} */ filter) => withQuery("#/runs", { handler: name, tenant, ...filter });
   return kind === "tool"
     ? {
-        Failures: withQuery("#/failures", { tenant, ended_since: since }),
+        Failures: withQuery("#/failures", { tool: name, tenant, ended_since: since }),
         "Unknown operations": withQuery("#/operations", { tool: name, tenant }),
         Approvals: withQuery("#/approvals", { tool: name, tenant }),
         Queues: withQuery("#/queues", { name, tenant }),

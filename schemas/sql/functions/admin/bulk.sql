@@ -104,6 +104,7 @@ BEGIN
                AND p.created_at >= coalesce((p_query ->> 'since')::timestamptz, '-infinity')
                AND p.created_at < coalesce((p_query ->> 'until')::timestamptz, 'infinity')
                AND (NOT p_query ? 'run' OR p.run_id = ANY (@schema@.listed_runs(p_query)))
+               AND (NOT p_query ? 'tool' OR @schema@.has_unsuccessful_call(p.run_id, p_query ->> 'tool'))
                AND (NOT p_query ? 'key' OR @schema@.has_key(p.run_id, p_query ->> 'key'))
                AND strpos(lower(p.task_id), lower(coalesce(p_query ->> 'search', ''))) > 0) THEN
             RETURN true;

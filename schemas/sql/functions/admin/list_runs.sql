@@ -139,7 +139,7 @@ END $$;
 --
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, build, tenant, task, search, label
 -- (["key=value" or "key"]), run ([IDs]), key, stopped, failing (with below: of that run and its descendants),
--- parent (a run ID), children, executing, order ("oldest" reverses it),
+-- tool (see has_unsuccessful_call), parent (a run ID), children, executing, order ("oldest" reverses it),
 -- since, until, ended_since, last_only, continued, bulk (bulk.sql), rolled_back (false in a
 -- bulk retry unless it is given). With "failures", each item also has
 -- its cursor and its failure as JSON text. A call examines a bounded number of runs, so a short page can have a
@@ -202,6 +202,7 @@ BEGIN
                AND (NOT p_query ? 'build' OR @schema@.run_build(r.run_id, 'infinity', NULL) = p_query ->> 'build')
                AND (NOT p_query ? 'bulk' OR NOT @schema@.left_to_parent(r.run_id, p_query))
                AND (p_query ->> 'bulk' IS DISTINCT FROM 'retry' OR NOT @schema@.left_out_of_retry(r.run_id, p_query))
+               AND (NOT p_query ? 'tool' OR @schema@.has_unsuccessful_call(r.run_id, p_query ->> 'tool'))
                AND (NOT p_query ? 'key' OR @schema@.has_key(r.run_id, p_query ->> 'key'))
                AND (NOT p_query ? 'stopped' OR (p_query -> 'stopped')::boolean = (@schema@.stop_state(r.run_id) IS NOT DISTINCT FROM 'stopped'))
                AND (NOT p_query ? 'failing' OR (p_query -> 'failing')::boolean = (@schema@.failing_state(r.run_id) IS NOT NULL))
