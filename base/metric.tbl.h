@@ -95,7 +95,7 @@ METRIC(GAUGE, SCHEDULE_OVERDUE, "holdfast_schedule_overdue_seconds", "tenant,sch
 METRIC(GAUGE, SCHEDULE_SKIPPED, "holdfast_schedule_skipped_firings", "tenant,schedule", "Firings skipped for overlap since the schedule was created; at most 100 schedules.")
 METRIC(GAUGE, SCHEDULE_MISSED, "holdfast_schedule_missed_firings", "tenant,schedule", "Missed firings that were dropped since the schedule was created; at most 100 schedules.")
 METRIC(GAUGE, MAILBOXES_STALLED, "holdfast_mailboxes_stalled", "", "Tasks whose last run failed or was cancelled while signals still wait for it.")
-METRIC(GAUGE, SIGNALS_SET_ASIDE, "holdfast_signals_set_aside", "reason", "Stored signals that no run consumed and that can be replayed, counted up to 100,000.")
+METRIC(GAUGE, SIGNALS_SET_ASIDE, "holdfast_signals_set_aside", "reason", "Stored signals that were set aside and can be replayed, counted up to 100,000.")
 METRIC(GAUGE, FOLLOWUPS_FAILING, "holdfast_followups_failing", "kind", "Child starts, results and cancellations, and concurrency key admissions, that fail with an error.")
 METRIC(GAUGE, LOSSES_LISTED, "holdfast_losses_listed", "", "1 while `holdfast failover recover` lists something that was not restored.")
 METRIC(GAUGE, GATE_OPEN, "holdfast_gate_open", "", "1 while the failover gate is open.")

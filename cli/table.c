@@ -330,7 +330,8 @@ const struct command command_table[] = {
      "Replays the named signals, or else all that were set aside. A consumed signal can be "
      "replayed\n"
      "if its run failed or was cancelled. If the task has no active run, its oldest waiting\n"
-     "signal_or_start signal starts one. Needs --reason.",
+     "signal_or_start signal starts one. A signal that a retry set aside must be named.\n"
+     "Needs --reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
              {"run", 0, "RUN",
               "replay every signal that this run consumed, also those that it finished"}),

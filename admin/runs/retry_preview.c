@@ -271,7 +271,7 @@ static struct span with_signal_warning(struct span warning, const struct json_va
         if (span_is_null(value_text(it.value, "decision")))
             return span_of(arena_printf(arena,
                                         "%.*s%sthe retry waits again for the signal %s; resend it, "
-                                        "or use holdfast mailbox replay",
+                                        "or name it in holdfast mailbox replay",
                                         SPAN_ARG(warning), warning.n > 0 ? ". " : "",
                                         value_text(it.value, "signal").p));
     return warning;

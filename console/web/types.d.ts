@@ -255,7 +255,7 @@ interface Task extends TaskReference {
   now: string;
   runs: Run[];
   signals: (Record<"signal_id" | "name" | "at" | "state", string> & Record<"run_id" | "consumed_by" | "reason", string | null> & { payload?: unknown })[];
-  mailbox: Record<"waiting" | "consumed" | "set_aside", number> & { stalled_since: string | null };
+  mailbox: Record<"waiting" | "consumed" | "set_aside" | "rewound", number> & { stalled_since: string | null };
   requests: { verb: string; outcome: string; by: string | null; at: string; run_id: string | null }[];
 }
 

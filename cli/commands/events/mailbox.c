@@ -66,6 +66,10 @@ static void print_moved(const struct admin_reply *reply, const char *verb)
     printf("%s %lld signal(s)", verb, field_integer(reply->value, "moved"));
     print_field("; the task's active run is ", reply->value, "run_id");
     puts(json_bool(json_get(reply->value, "more")) ? "; there are more, so run this again" : "");
+    if (*field_text(reply->value, "detail") != '\0') {
+        print_safely(stdout, field_text(reply->value, "detail"));
+        putchar('\n');
+    }
 }
 
 static void print_replayed(const struct admin_reply *reply)

@@ -430,6 +430,9 @@ static void add_mailbox(struct text *t, const struct json_value *mailbox)
     text_addf(t, "mailbox: %lld waiting, %lld consumed, %lld set aside\n",
               number_of(mailbox, "waiting"), number_of(mailbox, "consumed"),
               number_of(mailbox, "set_aside"));
+    if (number_of(mailbox, "rewound") > 0)
+        text_addf(t, "  %lld set aside by a retry, after an earlier run had consumed them.\n",
+                  number_of(mailbox, "rewound"));
     if (has(mailbox, "stalled_since"))
         text_add_str(t, "  No run is receiving the waiting signals. holdfast retry continues with them, and\n"
                         "  holdfast skip, or else mailbox replay, starts the next run for signal_or_start signals.\n");

@@ -267,6 +267,24 @@ def test_a_retry_gets_back_what_it_has_forgotten(db, fresh):
     assert (shown(second), states(db)["approval"]) == (list("abcd" if fresh else "bcd"), "rewound")
 
 
+def test_a_signal_that_a_retry_set_aside_is_replayed_only_by_name(db):
+    declare(db, kind="worker")
+    db.submit(task="t")
+    plain(db, "approval")
+    first = take(db)
+    step(db, first, signals=["approval"], journal=[1])
+    end(db, first, status="failed")
+    plain(db, "late")
+    db.retry(task="t", fresh=True)
+    assert states(db) == {"approval": "rewound", "late": "run_ended"}
+    for outcome, moved in ("ok", 1), ("not_allowed", 0):
+        reply = move(db, "waiting")
+        assert (reply["outcome"], reply["moved"]) == (outcome, moved)
+        assert "signal approval was set aside by a retry" in reply["detail"]
+    assert move(db, "waiting", "approval")["moved"] == 1
+    assert set(shown(take(db))) == {"approval", "late"}
+
+
 def test_what_a_failed_run_consumed_can_be_replayed_after_a_newer_run_has_started(db):
     send(db, "a", "b", "c")
     first = take(db)

@@ -47,6 +47,7 @@ BEGIN
                            ORDER BY s.consumed_at DESC, s.seq DESC LIMIT 1000)) x),
         'mailbox', (SELECT jsonb_build_object('waiting', count(*) FILTER (WHERE s.consumed_by IS NULL),
                                'consumed', count(s.consumed_by) FILTER (WHERE s.set_aside IS NULL), 'set_aside', count(s.set_aside),
+                               'rewound', count(*) FILTER (WHERE s.set_aside = 'rewound'),
                                'stalled_since', (SELECT x.since FROM @schema@.stalled_tasks x
                                                  WHERE x.tenant_id = k.tenant_id AND x.task_id = k.task_id))
                     FROM @schema@.signals s WHERE s.tenant_id = k.tenant_id AND s.task_id = k.task_id AND s.purged_at IS NULL));

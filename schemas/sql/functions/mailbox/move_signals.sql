@@ -69,6 +69,7 @@ END $$;
 -- Changes signals of {tenant, task}: those in signal_ids (at most 1,000), or by default the first 10,000 of the rest.
 --   to: "waiting"    Replays. By default the signals that were set aside, or with {run} those that this failed or cancelled run
 --                    consumed. They join the end of the queue if a run is active, and otherwise return to their places.
+--                    A signal that a retry set aside is replayed only if it is named.
 --                    Without an active run, the oldest waiting signal_or_start signal then starts one.
 --   to: "set_aside"  Takes waiting signals out of the queue; by default all. Refused while a run is active, which may have seen them.
 --                    A named signal may also be one that the last run consumed before it failed. Its retry then goes on without it.
@@ -120,7 +121,7 @@ BEGIN
                                WHEN v_from IS NOT NULL THEN CASE WHEN s.consumed_decision IS NULL AND s.started_run IS NOT NULL THEN s.started_run
                                                                  WHEN s.set_aside IS NULL THEN s.consumed_by END = ANY (v_runs)
                                WHEN v_replay AND s.consumed_by IS NULL THEN (SELECT (@schema@.next_starter(r)).seq IS NULL)
-                               WHEN v_replay THEN s.set_aside <> 'erased' AND s.purged_at IS NULL
+                               WHEN v_replay THEN s.set_aside NOT IN ('erased', 'rewound') AND s.purged_at IS NULL
                                ELSE true END
                     ORDER BY s.seq, s.created_at, s.signal_id LIMIT v_batch FOR NO KEY UPDATE);
     t := clock_timestamp();
@@ -146,6 +147,13 @@ BEGIN
         (SELECT ARRAY['not_allowed', format('signal %s cannot be set aside: %s', s.signal_id, w.why)]
          FROM @schema@.signals s, @schema@.skip_refusal(s, r) AS w(why)
          WHERE NOT v_replay AND s.ctid = ANY (v_rows) AND s.consumed_by IS NOT NULL AND w.why IS NOT NULL LIMIT 1),
+        -- An approval of the earlier run's work must not approve the retry's by the way.
+        (SELECT ARRAY[CASE v_rows WHEN '{}' THEN 'not_allowed' ELSE 'ok' END,
+                      format('signal %s was set aside by a retry, after an earlier run had consumed it; '
+                             'name it to deliver it again', s.signal_id)]
+         FROM @schema@.signals s
+         WHERE v_replay AND v_ids IS NULL AND v_from IS NULL AND s.tenant_id = v_tenant AND s.task_id = v_task
+           AND s.set_aside = 'rewound' AND s.purged_at IS NULL LIMIT 1),
         '{ok,NULL}');
 
     IF v_answer[1] = 'ok' AND v_replay THEN
