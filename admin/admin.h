@@ -30,6 +30,7 @@ struct admin_audit {
     char id[UUID_TEXT_SIZE];
     int depth;
     int64_t applied, refused;
+    const struct json_value *details; // added to the entry's target at the end; may be NULL
 };
 
 // Set cfg and arena, and optionally the next six fields.

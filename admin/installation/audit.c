@@ -76,6 +76,8 @@ struct admin_reply admin_audit_end(struct admin *a, struct admin_reply reply)
         entry = value_with(a->arena, entry, "counts",
                            value_with_integer(a->arena, counts, "refused", a->audit.refused));
     }
+    if (a->audit.details != NULL)
+        entry = value_with(a->arena, entry, "details", a->audit.details);
     // The action has happened, so a failure here must not replace its reply. The entry keeps a
     // null outcome.
     struct admin_reply failure = a->failure;

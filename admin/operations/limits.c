@@ -44,6 +44,22 @@ static struct admin_reply act(struct admin *a, const struct db_call *call,
     return reply;
 }
 
+// The override of a reply, for the audit log. Its reason is left out, because a target is not
+// encrypted.
+static const struct json_value *details_of(struct admin *a, struct admin_reply reply)
+{
+    static const char *const fields[] = {"id", "kind", "key_id", "value", "until", "set_by"};
+    const struct json_value *override = json_get(reply.value, "override"), *details = NULL;
+    if (override == NULL)
+        return NULL;
+    for (size_t i = 0; i < COUNT_OF(fields); i++)
+        details = value_with(a->arena, details, fields[i], json_get(override, fields[i]));
+    bool of_handler = span_eq_text(value_text(override, "kind"), "key_concurrency");
+    details =
+        value_with(a->arena, details, of_handler ? "handler" : "tool", json_get(override, "name"));
+    return value_with(a->arena, details, "tenant", json_get(override, "tenant_id"));
+}
+
 struct admin_reply admin_set_override(struct admin *a, const struct json_value *request)
 {
     const struct json_value *target = target_of(a, request), *query = target;
@@ -64,9 +80,15 @@ struct admin_reply admin_set_override(struct admin *a, const struct json_value *
                           "until must be an RFC 3339 time, or a duration of at most 3650d with a "
                           "unit, such as 2h");
     }
+    if (json_bool(json_get(request, "dry_run")))
+        return act(a, &set_override, value_with_true(a->arena, query, "dry_run"));
     if (!admin_audit_begin(a, a->actor, "setOverride", target))
         return a->failure;
-    return admin_audit_end(a, act(a, &set_override, query));
+    struct admin_reply reply = act(a, &set_override, query);
+    const struct json_value *details = details_of(a, reply);
+    details = value_with(a->arena, details, "replaced", json_get(reply.value, "replaced"));
+    a->audit.details = value_with(a->arena, details, "warning", json_get(reply.value, "warning"));
+    return admin_audit_end(a, reply);
 }
 
 struct admin_reply admin_remove_override(struct admin *a, const struct json_value *request)
@@ -77,5 +99,7 @@ struct admin_reply admin_remove_override(struct admin *a, const struct json_valu
                           "name an override either by its ID, or by its tool or handler");
     if (!admin_audit_begin(a, a->actor, "removeOverride", target))
         return a->failure;
-    return admin_audit_end(a, act(a, &remove_override, target));
+    struct admin_reply reply = act(a, &remove_override, target);
+    a->audit.details = details_of(a, reply);
+    return admin_audit_end(a, reply);
 }

@@ -19,6 +19,19 @@ const timeWithZone = new Intl.DateTimeFormat(undefined, { timeStyle: "long", hou
 /** Leaves out today's date. @param {number} time Unix milliseconds */
 export const moment = (time) => (new Date(time).toDateString() === new Date().toDateString() ? timeWithZone(time) : dateTime(time));
 
+/**
+ * Turns a date, or a date and time, without a zone into RFC 3339 in the browser's zone. Returns any other text unchanged.
+ * @param {string} text such as 2027-01-05 or 2027-01-06 17:00
+ */
+export function withZone(text) {
+  const [, date, time = "00:00", seconds = ":00"] = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d)(:\d\d)?)?$/.exec(text) ?? [];
+  const local = new Date(`${date}T${time}${seconds}`);
+  if (local.getDate() !== Number(date?.slice(-2))) return text;
+  const offset = -local.getTimezoneOffset();
+  const digits = [Math.trunc(offset / 60), offset % 60].map((n) => String(Math.abs(n)).padStart(2, "0"));
+  return `${new Date(Number(local) + offset * 60000).toISOString().slice(0, 19)}${offset < 0 ? "-" : "+"}${digits.join(":")}`;
+}
+
 /** @param {number} n @param {string} noun */
 export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
 

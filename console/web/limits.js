@@ -1,11 +1,12 @@
 // The limits of one tool or handler: what a tenant or key has left, and the overrides of operators.
-import { action, checkbox, field } from "./actions.js";
+import { action, checkbox, field, readForm } from "./actions.js";
+import { localTimes } from "./advice.js";
 import { get, post, session } from "./api.js";
-import { card, code, small, table, time } from "./components.js";
-import { h } from "./dom.js";
+import { card, code, errorNotice, notice, small, table, time } from "./components.js";
+import { h, patch } from "./dom.js";
 import { tenantOf } from "./figures.js";
 import { filterForm, textFilter } from "./filters.js";
-import { count } from "./format.js";
+import { capitalize, count, withZone } from "./format.js";
 
 /**
  * @typedef {object} Override
@@ -42,24 +43,54 @@ const scopeOf = ({ tenant_id, key_id }) => (tenant_id ? `${key_id ? "one key of 
 /** A token that is limited to some tenants can only read overrides. @type {typeof action} */
 const globalAction = (label, dialog) => !session?.tenants && action(label, dialog);
 
-/** @param {Record<string, string>} target @param {Limit[]} limits @param {string | null} tenant @param {string | null} key */
-const overrideAction = (target, limits, tenant, key) =>
-  globalAction("Override", () => ({
+/** @typedef {{replaced: string, warning: string | null}} Replacement */
+
+/** @param {Record<string, string>} target @param {Record<string, unknown>} values @returns {Promise<Replacement>} */
+const setOverride = (target, values) =>
+  post("/overrides", { ...values, ...target, value: Number(values.value), until: values.until && withZone(String(values.until)) });
+
+/**
+ * @param {Record<string, string>} target @param {Limit[]} limits @param {string | null} tenant @param {string | null} key
+ * @returns {import("./actions.js").Dialog}
+ */
+function overrideDialog(target, limits, tenant, key) {
+  const preview = h("div.stack", { role: "status" });
+  let latest = 0;
+  async function refresh() {
+    const turn = ++latest;
+    const { tenant, key, total } = readForm(/** @type {HTMLFormElement} */ (preview.closest("form")), ["reason", "value"]);
+    const content = await setOverride(target, { tenant, key, total, value: 0, dry_run: true, reason: "Preview" }).then(
+      ({ replaced, warning }) => [
+        h("p", {}, `The value applies instead of ${localTimes(replaced)}.`),
+        warning && notice("warn", `${capitalize(warning)}.`, "Check the spelling."),
+      ],
+      errorNotice,
+    );
+    if (turn === latest) patch(preview, content);
+    return true;
+  }
+  const scope = [
+    field("Tenant", "tenant", { value: tenant, maxlength: 64, oninput: refresh }, "Empty: all tenants, or the default tenant if there is a key."),
+    limits.some(({ kind }) => kind !== "total_budget") && field("Key", "key", { value: key, maxlength: 1000, oninput: refresh }, "Empty: every key."),
+    limits.length > 1 && h("div", { onchange: refresh }, checkbox("Override the total", "total", "Instead of the budget for each key.")),
+  ];
+  return {
     title: `Override the limit of ${Object.values(target)[0]}`,
     text: "The value applies on all pods within seconds, and outlasts deploys. 0 admits nothing.",
     confirm: "Override",
     fields: [
       field("Value", "value", { type: "number", required: true, min: 0, step: 1 }),
-      field("Tenant", "tenant", { value: tenant, maxlength: 64 }, "Empty: all tenants, or the default tenant if there is a key."),
-      limits.some(({ kind }) => kind !== "total_budget") && field("Key", "key", { value: key, maxlength: 1000 }, "Empty: every key."),
-      limits.length > 1 && checkbox("Override the total", "total", "Instead of the budget for each key."),
-      field("Until", "until", { maxlength: 64 }, "A duration such as 2h, or an RFC 3339 time. Empty: until it is removed."),
+      scope,
+      field("Until", "until", { maxlength: 64 }, "A duration such as 2h, or a time such as 2030-01-31 17:00 in your zone. Empty: until it is removed."),
+      preview,
     ],
+    prepare: refresh,
     async run(values) {
-      await post("/overrides", { ...values, ...target, value: Number(values.value) });
-      return "The override is set.";
+      const { replaced, warning } = await setOverride(target, values);
+      return `The override is set, instead of ${localTimes(replaced)}.${warning ? ` ${capitalize(warning)}.` : ""}`;
     },
-  }));
+  };
+}
 
 /** @param {Override} override */
 const removeAction = (override) =>
@@ -91,6 +122,14 @@ const overrideTable = (overrides) =>
     Action: removeAction,
   });
 
+/** A tenant's limits do not say who overrode one for all tenants. @param {Override[]} overrides @param {Record<string, string>} target */
+async function withReasons(overrides, target) {
+  if (session?.tenants || overrides.every(({ set_by }) => set_by)) return overrides;
+  /** @type {Page<Override>} */
+  const all = await get("/overrides", { ...target, limit: LISTED });
+  return overrides.map((override) => all.items.find(({ id }) => id === override.id) ?? override);
+}
+
 /** Resolves to nothing if the tool or handler has no limit. @param {Route} route @param {"tool" | "handler"} kind */
 export async function limitsCard(route, kind) {
   const [target, tenant, key] = [{ [kind]: route.id }, tenantOf(route), route.query.get("key")];
@@ -99,6 +138,8 @@ export async function limitsCard(route, kind) {
   if (!limits.items.length) return null;
   /** @type {Page<Override>} */
   const overrides = await get("/overrides", { ...target, tenant, key, limit: LISTED });
+  const listed = new Set(overrides.items.map(({ id }) => id));
+  const wider = limits.items.flatMap(({ override }) => (override && !listed.has(override.id) ? [override] : []));
   const lookUp = [
     textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "default" }),
     textFilter(route, "Key", "key", { maxlength: 1000, placeholder: "A value of key_by" }),
@@ -107,8 +148,8 @@ export async function limitsCard(route, kind) {
     filterForm(route, lookUp, ["window", "until"]),
     h("p.note", {}, `What tenant ${limits.tenant_id} has left`, key && [", for the key ", code(key)], "."),
     limitTable(limits.items),
-    overrideTable(overrides.items),
+    overrideTable([...(await withReasons(wider, target)), ...overrides.items]),
     overrides.next_cursor && h("p.note", {}, `These are the oldest ${count(LISTED)} overrides. Enter a tenant or key to find another.`),
   ];
-  return card("Limits", content, overrideAction(target, limits.items, tenant, key));
+  return card("Limits", content, globalAction("Override", () => overrideDialog(target, limits.items, tenant, key)));
 }

@@ -131,7 +131,12 @@ static int finish(const struct invocation *inv, struct admin_reply reply, const 
     if (reply.error == NULL && !invocation_flag(inv, "json")) {
         fputs(prefix, stdout);
         print_override_line(json_get(reply.value, "override"), arena);
+        if (*field_text(reply.value, "replaced") != '\0')
+            printf("  instead of %s\n", field_line(reply.value, "replaced", arena));
     }
+    if (*field_text(reply.value, "warning") != '\0')
+        say_error(NULL, "warning: %s; check the spelling",
+                  field_line(reply.value, "warning", arena));
     return session_finish(inv, reply, NULL);
 }
 

@@ -1,17 +1,25 @@
+import { localTimes } from "../advice.js";
 import { get } from "../api.js";
 import { empty, pager, small, table, time } from "../components.js";
 import { h } from "../dom.js";
 import { listQuery } from "../filters.js";
-import { capitalize, words } from "../format.js";
+import { capitalize, dateTime, words } from "../format.js";
 
 /** The IDs of a bulk action would fill the page. @param {string} key @param {unknown} value */
 const shorten = (key, value) => (key === "run" && Array.isArray(value) && value.length > 1 ? `${value.length} runs` : value);
 
+/** @param {string} name @param {unknown} value */
+function valueText(name, value) {
+  if (typeof value !== "string") return JSON.stringify(value, shorten);
+  if (name === "until" && value.includes("T") && Date.parse(value)) return dateTime(Date.parse(value));
+  return name === "replaced" ? localTimes(value) : value;
+}
+
 /** @param {Action} action */
-const target = (action) =>
-  Object.entries(action.target).map(([name, value]) =>
-    small(`${name}: ${typeof value === "string" ? value : JSON.stringify(value, shorten)}`),
-  );
+function target({ action, target }) {
+  const forAll = action.endsWith("Override") && target.kind && !target.tenant ? { tenants: "all" } : {};
+  return Object.entries({ ...target, ...forAll }).map(([name, value]) => small(`${name}: ${valueText(name, value)}`));
+}
 
 /** @param {Route} route @returns {Promise<View>} */
 export async function auditPage(route) {

@@ -67,9 +67,16 @@ def test_an_operator_raises_the_budget_of_one_key(console):
     entries = [e for e in console.pages("listActions") if e["action"].endswith("Override")]
     assert [(e["action"], e["outcome"], e["target"].get("value")) for e in entries] == [
         ("removeOverride", "missing", None),
-        ("removeOverride", "ok", None),
+        ("removeOverride", "ok", 60),
         ("setOverride", "ok", 60),
     ]
+    removed, added = (entry["target"] for entry in entries[1:])
+    assert (removed["tool"], removed["tenant"], removed["key_id"]) == (
+        "spend",
+        override["tenant_id"],
+        override["key_id"],
+    )
+    assert added["replaced"].startswith("the declared value")
 
 
 def test_an_override_of_zero_holds_one_key_and_a_tenant_only_reads_its_own(console):

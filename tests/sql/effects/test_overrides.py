@@ -119,3 +119,24 @@ def test_an_override_keeps_key_concurrency_when_the_option_is_removed(db):
     remove(db, handler="plan", key="a")
     assert tasks(claim(db)) == ["a0", "a1"]
     assert not db.one("SELECT enabled FROM @schema@.flow_policies")
+
+
+def test_an_override_says_what_it_replaces(db):
+    register(db, BY_KEY)
+    assert override(db, 7, tool="pay", dry_run=True)["replaced"] == "the declared value 100"
+    assert override(db, 1, tool="pay")["replaced"] == "the declared value 100"
+    timed = override(db, 2, tool="pay", tenant="default", until="2999-01-01T10:00:00+01:00")
+    assert timed["replaced"] == "the override 1 for all tenants, set by ann"
+    assert [override(db, 3, tool="pay", key="a")["replaced"] for _ in range(2)] == [
+        "the override 2 for tenant default until 2999-01-01 09:00:00+00, set by ann",
+        "the override 3 for this key, set by ann",
+    ]
+
+
+def test_an_override_warns_of_a_tenant_or_key_that_is_not_known(db):
+    register(db, BY_KEY)
+    pay(db, 1, to="a")
+    known = [{}, {"tenant": "default"}, {"key": "a"}]
+    assert [override(db, 1, tool="pay", **target)["warning"] for target in known] == [None] * 3
+    assert override(db, 1, tool="pay", tenant="acme")["warning"] == "the tenant acme has no tasks or schedules"
+    assert override(db, 1, tool="pay", key="A")["warning"].startswith("no call of tenant default with this key")

@@ -1,6 +1,7 @@
 -- admin_record_action(p_query) → document                               interface; worker, operator
 --
 -- Logs an action before it starts, {id, by, action, target, reason}, and its outcome afterwards, {id, outcome, counts}.
+-- The latter may have {details}, an object that is added to the target.
 -- Workers may call it because they may cancel and retry. Only the login that wrote an entry can complete it.
 -- Errors: 25001, 54000. Locks: that row of operator_actions.
 CREATE OR REPLACE FUNCTION @iface@.admin_record_action(p_query jsonb)
@@ -17,7 +18,9 @@ BEGIN
     PERFORM set_config('synchronous_commit', 'local', true);
     IF p_query ? 'outcome' THEN
         UPDATE @schema@.operator_actions a
-           SET outcome = p_query ->> 'outcome', target = a.target || jsonb_strip_nulls(jsonb_build_object('counts', p_query -> 'counts'))
+           SET outcome = p_query ->> 'outcome',
+               target = a.target || jsonb_strip_nulls(jsonb_build_object('counts', p_query -> 'counts')
+                                                      || coalesce(p_query -> 'details', '{}'))
          WHERE a.action_id = (p_query ->> 'id')::uuid AND a.outcome IS NULL AND a.login = session_user;
     ELSE
         PERFORM @schema@.check_texts('admin_record_action', 'by', ARRAY[p_query ->> 'by']),

@@ -49,10 +49,49 @@ RETURN CASE WHEN o.id IS NOT NULL THEN jsonb_build_object(
     'value', o.value, 'until', nullif(o.until, 'infinity'), 'set_at', o.set_at, 'set_by', o.set_by,
     'reason', o.reason) END;
 
+-- replaced_limit: what applies to a target of limit_target() now, in words.
+CREATE OR REPLACE FUNCTION @schema@.replaced_limit(p_kind text, p_name text, p_tenant text, p_key text) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    o @schema@.limit_overrides := @schema@.override_of(p_kind, p_name, p_tenant, nullif(p_key, '')::uuid);
+BEGIN
+    IF o.id IS NULL THEN
+        RETURN 'the declared value ' || CASE p_kind
+            WHEN 'key_concurrency' THEN (SELECT p.key_concurrency FROM @schema@.flow_policies p WHERE p.handler = p_name)
+            ELSE (SELECT @schema@.stored_budget(a, p_kind = 'key_budget') FROM @schema@.approval_rules a
+                  WHERE a.tool_name = p_name) END;
+    END IF;
+    RETURN format('the override %s for %s%s, set by %s', o.value,
+                  CASE WHEN o.tenant_id = '' THEN 'all tenants' WHEN o.key = '' THEN 'tenant ' || o.tenant_id
+                       ELSE 'this key' END,
+                  to_char(nullif(o.until, 'infinity') AT TIME ZONE 'UTC', '" until "YYYY-MM-DD HH24:MI:SS"+00"'),
+                  o.set_by);
+END $$;
+
+-- unseen_target: why the tenant or key of an override may be misspelled, or NULL. p_queue is a handler's key_of().
+CREATE OR REPLACE FUNCTION @schema@.unseen_target(p_tenant text, p_key text, p_queue uuid) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF p_tenant = '' THEN
+        RETURN NULL;
+    END IF;
+    RETURN coalesce(format(@schema@.unmatched_filter('{}', 'tenant', p_tenant), p_tenant), CASE
+        WHEN p_key = '' THEN NULL
+        WHEN p_queue IS NULL THEN (
+            SELECT format('no call of tenant %s with this key counts against the budget', p_tenant)
+            WHERE NOT EXISTS (SELECT FROM @schema@.budget_accounts b WHERE b.account = p_key::uuid))
+        WHEN NOT EXISTS (SELECT FROM @schema@.flow_runs x
+                         WHERE x.key = p_queue AND x.state IN ('forming', 'admitted', 'charged', 'sharing')
+                         UNION ALL SELECT FROM @schema@.flow_runs x WHERE x.key = p_queue AND x.state = 'waiting'
+                         UNION ALL SELECT FROM @schema@.flow_runs x WHERE x.key = p_queue AND x.state = 'ended')
+            THEN format('no known run of tenant %s has this key', p_tenant) END);
+END $$;
+
 -- admin_set_override(p_query) → document                                interface; operator
 --
 -- Replaces a limit with {value}, and an earlier override of the same target. It ends at {until}, or after {for_ms}, if
--- one is given. {by, reason} are recorded. Returns {outcome, detail, override}.
+-- one is given. {by, reason} are recorded. Returns {outcome, detail, override, replaced, warning}: see
+-- replaced_limit() and unseen_target(). With {dry_run: true} it changes nothing, and returns no override.
 -- Outcomes: ok; missing (there is no such limit); not_allowed (the limit has no keys).
 -- Errors: 22023, 25001, 54000. Locks: rows of limit_overrides.
 CREATE OR REPLACE FUNCTION @iface@.admin_set_override(p_query jsonb)
@@ -69,6 +108,8 @@ DECLARE
     v_until timestamptz := coalesce((p_query ->> 'until')::timestamptz,
                                     t + interval '1 ms' * @schema@.declared(p_query, 'for_ms')::float8, 'infinity');
     v_most  bigint;
+    v_queue uuid;
+    v_reply jsonb;
     g       record;
     o       @schema@.limit_overrides;
 BEGIN
@@ -84,11 +125,18 @@ BEGIN
         RETURN QUERY SELECT jsonb_build_object('outcome', g.o_problem[1], 'detail', g.o_problem[2]);
         RETURN;
     END IF;
+    v_queue := @schema@.key_of(g.o_tenant, p_query ->> 'handler', p_query ->> 'key');
+    v_reply := jsonb_build_object('outcome', 'ok',
+                                  'replaced', @schema@.replaced_limit(g.o_kind, g.o_name, g.o_tenant, g.o_key),
+                                  'warning', @schema@.unseen_target(g.o_tenant, g.o_key, v_queue));
+    IF p_query @> '{"dry_run": true}' THEN
+        RETURN QUERY SELECT v_reply;
+        RETURN;
+    END IF;
     INSERT INTO @schema@.limit_overrides AS x (kind, name, tenant_id, key, value, until, set_at, set_by, reason, queue,
                                                apply_at)
     VALUES (g.o_kind, g.o_name, g.o_tenant, g.o_key, v_value, v_until, t, p_query ->> 'by', p_query ->> 'reason',
-            @schema@.key_of(g.o_tenant, p_query ->> 'handler', p_query ->> 'key'),
-            CASE g.o_kind WHEN 'key_concurrency' THEN t END)
+            v_queue, CASE g.o_kind WHEN 'key_concurrency' THEN t END)
     ON CONFLICT (kind, name, tenant_id, key) DO UPDATE
     SET value = excluded.value, until = excluded.until, set_at = t, set_by = excluded.set_by, reason = excluded.reason,
         queue = excluded.queue, apply_at = excluded.apply_at
@@ -98,7 +146,7 @@ BEGIN
         SELECT e.id FROM @schema@.limit_overrides e
         WHERE e.kind = o.kind AND e.name = o.name AND e.kind <> 'key_concurrency' AND e.until <= t
         FOR UPDATE SKIP LOCKED));
-    RETURN QUERY SELECT jsonb_build_object('outcome', 'ok', 'override', @schema@.override_document(o));
+    RETURN QUERY SELECT v_reply || jsonb_build_object('override', @schema@.override_document(o));
 END $$;
 
 -- admin_remove_override(p_query) → document                             interface; operator
