@@ -24,9 +24,11 @@ struct stored_letter {
     struct raw_record record;
     struct dead_letter_facts facts;  // topic is null if holdfast did not write the record
     const struct json_value *parsed; // NULL if the value is not a JSON or MessagePack object
+    const char *family;              // see admin/events/letters_int.h
+    bool is_replay;
+    int64_t rejected_replays; // of its family
+    const char *replaced_by;  // the ID of the family's newest record, unless that is this one
 };
-// Whether the record meets the filters search and since, whose ages are resolved.
-bool admin_letter_matches(const struct json_value *filter, const struct broker_record *record);
 // Counts the dead letters of the last day that were not replayed or dismissed. The count is
 // cached for a few seconds, and is 0 if the topic cannot be read. The result belongs to `a`.
 const struct recent_letters *admin_recent_letters(struct admin *a);

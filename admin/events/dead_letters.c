@@ -1,13 +1,12 @@
 // Pages through the dead letters and reads single ones.
-#include "admin/query_int.h"
+#include "admin/events/letters_int.h"
 
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "schemas/codec/rfc3339.h"
 #include "schemas/protect/mask.h"
 
-enum { SCAN_MS = 30000, DEFAULT_PAGE = 50, MAX_DIGITS = 18 };
+enum { DEFAULT_PAGE = 50, MAX_DIGITS = 18 };
 enum { TIME, PARTITION, OFFSET, KEY_PARTS }; // the sort key of a dead letter
 
 // Parses exactly n numbers separated by colons. `text` ends in NUL.
@@ -21,56 +20,6 @@ static bool parse_numbers(const char *text, int64_t *ret, size_t n)
         text += digits + 1;
     }
     return true;
-}
-
-static bool scan(struct admin *a, broker_scan_fn *each, void *opaque)
-{
-    struct broker_error error;
-    if (admin_broker(a) == NULL)
-        return false;
-    const char *topic = arena_printf(a->arena, "%sdead-letters", a->cfg->topics.prefix);
-    if (broker_read_since(a->broker, topic, 0, SCAN_MS, each, opaque, &error) == BROKER_OK)
-        return true;
-    admin_fail(a, OUTCOME_KAFKA_ERROR, "holdfast topics check", "Kafka: %s", error.text);
-    return false;
-}
-
-// Copies everything but the value.
-static struct stored_letter decode(const struct broker_record *r, struct arena *arena)
-{
-    struct raw_header *headers = arena_array(arena, r->header_count + 1, sizeof *headers);
-    for (size_t i = 0; i < r->header_count; i++)
-        headers[i] = (struct raw_header){arena_dup(arena, r->headers[i].name),
-                                         arena_dup(arena, r->headers[i].value)};
-    struct stored_letter letter = {.record = {.partition = r->partition,
-                                              .offset = r->offset,
-                                              .timestamp_ms = r->timestamp_ms,
-                                              .key = arena_dup(arena, r->key),
-                                              .value = r->value,
-                                              .headers = headers,
-                                              .n_headers = r->header_count}};
-    if (!dead_letter_decode(headers, r->header_count, &letter.facts))
-        letter.facts = (struct dead_letter_facts){.reason = SPAN_LIT("?"),
-                                                  .detail = SPAN_LIT("not written by holdfast")};
-    return letter;
-}
-
-bool admin_letter_matches(const struct json_value *filter, const struct broker_record *record)
-{
-    int64_t since_us;
-    struct span since = value_text(filter, "since");
-    if (!span_is_null(since) && rfc3339_parse(since, &since_us) &&
-        record->timestamp_ms < since_us / CLOCK_MS)
-        return false;
-    const char *search = value_text(filter, "search").p;
-    if (search == NULL)
-        return true;
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct stored_letter l = decode(record, arena);
-    const char *text =
-        arena_printf(arena, "%.*s\n%.*s\n%.*s\n%.*s", SPAN_ARG(l.record.key),
-                     SPAN_ARG(l.facts.topic), SPAN_ARG(l.facts.reason), SPAN_ARG(l.facts.detail));
-    return strcasestr(text, search) != NULL;
 }
 
 static const struct json_value *summarize(const struct stored_letter *l, struct arena *arena)
@@ -90,6 +39,8 @@ static const struct json_value *summarize(const struct stored_letter *l, struct 
     json_put_integer(b, o, "original_offset", l->facts.offset);
     json_put_integer(b, o, "bytes", (int64_t)l->record.value.n);
     json_put_bool(b, o, "omitted", l->facts.omitted);
+    json_put_integer(b, o, "rejected_replays", l->rejected_replays);
+    json_put_text(b, o, "replaced_by", span_of(l->replaced_by));
     return json_seal(b, o);
 }
 
@@ -121,7 +72,6 @@ static bool add_action_times(struct admin *a, struct entry *entries, size_t n)
 
 // The newest `limit` entries before the cursor, newest first.
 struct page {
-    const struct json_value *filter;
     int64_t cursor[KEY_PARTS];
     struct entry *entries;
     size_t n, limit, seen;
@@ -141,26 +91,25 @@ static bool is_older(const int64_t *a, const int64_t *b)
     return a[i] < b[i];
 }
 
-static bool keep_newest(void *opaque, const struct broker_record *record)
+static void keep_newest(void *opaque, const struct stored_letter *letter)
 {
+    const struct raw_record *record = &letter->record;
     struct page *page = opaque;
     struct entry entry = {.key = {record->timestamp_ms > 0 ? record->timestamp_ms : 0,
                                   record->partition, record->offset}};
-    if (!is_older(entry.key, page->cursor) || !admin_letter_matches(page->filter, record))
-        return true;
+    if (!is_older(entry.key, page->cursor))
+        return;
     page->seen++;
     size_t at = 0;
     while (at < page->n && is_older(entry.key, page->entries[at].key))
         at++;
     if (at == page->limit)
-        return true;
+        return;
     entry.arena = page->n == page->limit ? page->entries[--page->n].arena : arena_new();
     arena_reset(entry.arena);
-    struct stored_letter letter = decode(record, entry.arena);
-    entry.summary = summarize(&letter, entry.arena);
+    entry.summary = summarize(letter, entry.arena);
     memmove(page->entries + at + 1, page->entries + at, (page->n++ - at) * sizeof entry);
     page->entries[at] = entry;
-    return true;
 }
 
 struct admin_reply admin_dead_letters(struct admin *a, const struct json_value *query)
@@ -170,14 +119,13 @@ struct admin_reply admin_dead_letters(struct admin *a, const struct json_value *
         limit = DEFAULT_PAGE;
     if (!admin_resolve_times(a, &query))
         return a->failure;
-    struct page page CLEANUP(page_free) = {
-        .filter = query, .cursor = {INT64_MAX}, .limit = (size_t)limit};
+    struct page page CLEANUP(page_free) = {.cursor = {INT64_MAX}, .limit = (size_t)limit};
     page.entries = arena_array(a->arena, page.limit, sizeof *page.entries);
     const char *cursor = value_text(query, "cursor").p, *next = NULL;
     if (cursor != NULL && !parse_numbers(cursor, page.cursor, KEY_PARTS))
         return admin_fail(a, OUTCOME_INVALID, NULL,
                           "cursor must be the next_cursor of an earlier page");
-    if (!scan(a, keep_newest, &page) || !add_action_times(a, page.entries, page.n))
+    if (!letters_list(a, query, keep_newest, &page) || !add_action_times(a, page.entries, page.n))
         return a->failure;
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *result = json_new_object(b), *items = json_new_array(b);
@@ -195,7 +143,7 @@ struct admin_reply admin_dead_letters(struct admin *a, const struct json_value *
 
 struct search {
     int64_t key[KEY_PARTS];
-    struct arena *arena;
+    struct letter_families *families;
     struct stored_letter *letter;
     bool found;
 };
@@ -203,25 +151,32 @@ struct search {
 static bool keep_match(void *opaque, const struct broker_record *record)
 {
     struct search *s = opaque;
-    if (record->partition != s->key[PARTITION] || record->offset != s->key[OFFSET])
-        return true;
-    *s->letter = decode(record, s->arena);
-    s->letter->record.value = arena_dup(s->arena, record->value);
-    s->found = true;
-    return false;
+    struct admin *a = s->families->admin;
+    if (record->partition == s->key[PARTITION] && record->offset == s->key[OFFSET]) {
+        *s->letter = letter_decode(a, record, a->arena);
+        s->letter->record.value = arena_dup(a->arena, record->value);
+        s->found = true;
+    }
+    return letter_families_add(s->families, record);
 }
 
 bool admin_read_letter(struct admin *a, struct span id, struct stored_letter *ret)
 {
-    struct search search = {.arena = a->arena, .letter = ret};
+    struct letter_families families CLEANUP(letter_families_free) = {.admin = a};
+    struct search search = {.families = &families, .letter = ret};
     if (parse_numbers(arena_dup_text(a->arena, id), &search.key[PARTITION], 2) &&
-        !scan(a, keep_match, &search))
+        !letters_scan(a, keep_match, &search))
         return false;
     if (!search.found) {
         admin_fail(a, OUTCOME_MISSING, "use an ID from holdfast dlq list, such as 0:17",
                    "there is no dead letter %.*s", SPAN_ARG(id));
         return false;
     }
+    const struct letter_family *family = letter_families_find(&families, ret->family);
+    ret->rejected_replays = family != NULL ? family->rejected_replays : 0;
+    if (family != NULL && letter_is_replaced(family, &ret->record))
+        ret->replaced_by =
+            arena_printf(a->arena, "%d:%lld", family->partition, (long long)family->offset);
     ret->parsed = envelope_object(ret->record.value, a->arena);
     // Masks must also reach an input that was sent as a string.
     const struct json_value *input = envelope_object(value_text(ret->parsed, "input"), a->arena);
@@ -278,15 +233,24 @@ struct admin_reply admin_dismissals(struct admin *a, const struct json_value *le
     return admin_query(a, &query_dismissals, letters);
 }
 
+void letter_audit_entry(struct admin *a, struct span id, const struct stored_letter *letter)
+{
+    if (letter->replaced_by != NULL)
+        a->audit.details =
+            value_with_text(a->arena, value_with_text(a->arena, NULL, "record_of", id), "id",
+                            span_of(letter->replaced_by));
+}
+
 // The entry in the audit log is the dismissal.
 struct admin_reply admin_dismiss_letter(struct admin *a, struct span id, bool exists)
 {
-    struct stored_letter letter;
+    struct stored_letter letter = {0};
     if (!admin_audit_begin(a, a->actor, "dismissDeadLetter",
                            value_with_text(a->arena, NULL, "id", id)))
         return a->failure;
     if (!exists && !admin_read_letter(a, id, &letter))
         return admin_audit_end(a, a->failure);
+    letter_audit_entry(a, id, &letter);
     a->letters.expires_us = 0;
     return admin_audit_end(
         a, admin_value_reply(a, OUTCOME_OK,

@@ -1,5 +1,5 @@
 // Counts the recent dead letters that were neither replayed nor dismissed, for the findings.
-#include "admin/query_int.h"
+#include "admin/events/letters_int.h"
 
 #include <stdio.h>
 
@@ -8,41 +8,38 @@
 enum { LAST_OFFSETS = 200, READ_MS = 2000, CACHE_MS = 10000, RECENT_MS = 24 * 3600 * 1000 };
 
 struct letter {
-    const char *id, *cause;
-    int64_t at_ms;
+    const char *id, *cause, *family;
+    struct raw_record position; // only partition, offset and timestamp_ms
     struct letter *next;
 };
 
 struct reading {
-    struct arena *arena;
+    struct letter_families *families;
     int64_t since_ms;
     struct letter *recent;
 };
 
-static const char *cause_of(const struct broker_record *record, struct arena *arena)
-{
-    struct raw_header *headers = arena_array(arena, record->header_count + 1, sizeof *headers);
-    for (size_t i = 0; i < record->header_count; i++)
-        headers[i] = (struct raw_header){record->headers[i].name, record->headers[i].value};
-    struct dead_letter_facts facts;
-    if (!dead_letter_decode(headers, record->header_count, &facts))
-        return "not written by holdfast";
-    return arena_printf(arena, "%.*s: %.*s", SPAN_ARG(facts.reason), SPAN_ARG(facts.detail));
-}
-
 static bool keep_recent(void *opaque, const struct broker_record *record)
 {
     struct reading *r = opaque;
+    struct admin *a = r->families->admin;
     if (record->timestamp_ms < r->since_ms)
         return true;
-    struct letter *l = arena_alloc(r->arena, sizeof *l);
+    struct stored_letter stored = letter_decode(a, record, a->arena);
+    struct letter *l = arena_alloc(a->arena, sizeof *l);
     *l = (struct letter){
-        .id = arena_printf(r->arena, "%d:%lld", record->partition, (long long)record->offset),
-        .cause = cause_of(record, r->arena),
-        .at_ms = record->timestamp_ms,
+        .id = arena_printf(a->arena, "%d:%lld", record->partition, (long long)record->offset),
+        .cause = span_is_null(stored.facts.topic)
+                     ? stored.facts.detail.p
+                     : arena_printf(a->arena, "%.*s: %.*s", SPAN_ARG(stored.facts.reason),
+                                    SPAN_ARG(stored.facts.detail)),
+        .family = stored.family,
+        .position = {.partition = record->partition,
+                     .offset = record->offset,
+                     .timestamp_ms = record->timestamp_ms},
         .next = r->recent};
     r->recent = l;
-    return true;
+    return letter_families_add(r->families, record);
 }
 
 static const struct json_value *action_times(struct admin *a, const struct db_call *call,
@@ -52,7 +49,8 @@ static const struct json_value *action_times(struct admin *a, const struct db_ca
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *query = json_new_object(b);
     for (const struct letter *l = letters; l != NULL; l = l->next)
-        json_put_text(b, query, l->id, span_of(clock_format(l->at_ms * CLOCK_MS, at)));
+        json_put_text(b, query, l->id,
+                      span_of(clock_format(l->position.timestamp_ms * CLOCK_MS, at)));
     return letters != NULL ? admin_query(a, call, json_seal(b, query)).value : NULL;
 }
 
@@ -61,7 +59,8 @@ const struct recent_letters *admin_recent_letters(struct admin *a)
     struct recent_letters *found = &a->letters;
     if (clock_mono_us() < found->expires_us)
         return found;
-    struct reading r = {.arena = a->arena, .since_ms = clock_wall_us() / CLOCK_MS - RECENT_MS};
+    struct letter_families families CLEANUP(letter_families_free) = {.admin = a};
+    struct reading r = {.families = &families, .since_ms = clock_wall_us() / CLOCK_MS - RECENT_MS};
     const char *topic = arena_printf(a->arena, "%sdead-letters", a->cfg->topics.prefix);
     bool skipped = false;
     bool whole =
@@ -74,12 +73,14 @@ const struct recent_letters *admin_recent_letters(struct admin *a)
     int64_t newest_ms = 0, recent = 0;
     for (const struct letter *l = r.recent; l != NULL; l = l->next, recent++) {
         if (!span_is_null(value_text(replayed, l->id)) ||
-            !span_is_null(value_text(dismissed, l->id)))
+            !span_is_null(value_text(dismissed, l->id)) ||
+            letter_is_replaced(letter_families_find(&families, l->family), &l->position))
             continue;
+        int64_t at_ms = l->position.timestamp_ms;
         found->count++;
-        found->first_ms = l->at_ms < found->first_ms ? l->at_ms : found->first_ms;
-        if (l->at_ms > newest_ms) {
-            newest_ms = l->at_ms;
+        found->first_ms = at_ms < found->first_ms ? at_ms : found->first_ms;
+        if (at_ms > newest_ms) {
+            newest_ms = at_ms;
             (void)snprintf(found->cause, sizeof found->cause, "%s", l->cause);
         }
     }

@@ -3,7 +3,7 @@
 // The database remembers a rejection under the record's request ID, so a replay needs another one:
 // "replay-<hash of the original>-<n>". n only advances past rejected attempts, so at most one
 // replay of a record takes effect.
-#include "admin/query_int.h"
+#include "admin/events/letters_int.h"
 
 #include <stdio.h>
 #include <strings.h>
@@ -57,7 +57,7 @@ static bool produce(struct admin *a, const struct stored_letter *letter, struct 
                     struct span value)
 {
     struct broker_header *headers =
-        arena_array(a->arena, letter->record.n_headers, sizeof *headers);
+        arena_array(a->arena, letter->record.n_headers + 1, sizeof *headers);
     struct broker_message message = {.topic = letter->facts.topic.p,
                                      .partition = BROKER_BY_KEY,
                                      .key = key,
@@ -65,10 +65,14 @@ static bool produce(struct admin *a, const struct stored_letter *letter, struct 
                                      .headers = headers};
     for (size_t i = 0; i < letter->record.n_headers; i++) {
         const struct raw_header *h = &letter->record.headers[i];
+        if (span_eq_text(h->name, LETTER_FAMILY_HEADER))
+            continue;
         if (strcasecmp(h->name.p, "traceparent") == 0 || strcasecmp(h->name.p, "tracestate") == 0 ||
             span_eq_text(h->name, KAFKA_RECORD_HEADER) || config_includes_header(a->cfg, h->name))
             headers[message.header_count++] = (struct broker_header){h->name, h->value};
     }
+    headers[message.header_count++] =
+        (struct broker_header){SPAN_LIT(LETTER_FAMILY_HEADER), span_of(letter->family)};
     return send_message(a, &message);
 }
 
@@ -112,14 +116,19 @@ static const char *id_field(const struct json_value *record)
                                                                             : "request_id";
 }
 
+static bool is_replay_id(struct span id)
+{
+    return span_starts_with(id, span_of(id_prefix)) &&
+           strspn(id.p + strlen(id_prefix), "0123456789abcdef") == HASH_CHARS;
+}
+
 // The same for every dead letter of one request, including those of its rejected replays.
 // `fan_out_source` tells the requests of one event apart, and is otherwise empty.
 static const char *original_hash(const struct stored_letter *letter, const char *fan_out_source,
                                  struct arena *arena)
 {
     struct span id = value_text(letter->parsed, id_field(letter->parsed));
-    if (span_starts_with(id, span_of(id_prefix)) &&
-        strspn(id.p + strlen(id_prefix), "0123456789abcdef") == HASH_CHARS)
+    if (is_replay_id(id))
         return id.p + strlen(id_prefix);
     const struct dead_letter_facts *f = &letter->facts;
     bool has_id =
@@ -296,6 +305,29 @@ static const char *fan_out_source_of(struct admin *a, const struct json_value *r
     return "";
 }
 
+// A request of the API or a command was never a record, so its dead letter identifies it.
+static void set_origin(struct admin *a, struct stored_letter *letter)
+{
+    if (letter->facts.offset >= 0)
+        return;
+    letter->facts.topic = own_topic(a, true, value_text(letter->parsed, "tenant_id"));
+    letter->facts.partition = -1 - letter->record.partition;
+    letter->facts.offset = letter->record.offset;
+    letter->facts.timestamp_ms = letter->record.timestamp_ms;
+}
+
+const char *letter_request_hash(struct admin *a, struct stored_letter letter, bool *ret_is_replay,
+                                struct arena *arena)
+{
+    letter.parsed = envelope_object(letter.record.value, arena);
+    set_origin(a, &letter);
+    *ret_is_replay = is_replay_id(value_text(letter.parsed, id_field(letter.parsed)));
+    bool is_event = config_first_source(a->cfg, letter.facts.topic) != NULL;
+    const char *hash =
+        original_hash(&letter, is_event ? fan_out_source_of(a, letter.parsed) : "", arena);
+    return arena_dup_text(arena, (struct span){hash, HASH_CHARS});
+}
+
 // Other systems read a source's topic too, so the event goes to holdfast's own as a request.
 static struct admin_reply replay_event(struct admin *a, struct stored_letter letter,
                                        struct span corrected, const struct replay_changes *changes)
@@ -356,6 +388,8 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
     struct stored_letter letter;
     if (!admin_read_letter(a, id, &letter))
         return a->failure;
+    letter_audit_entry(a, id, &letter);
+    a->letters.expires_us = 0;
     if (is_conflict(&letter) && corrected == NULL && span_is_null(changes->task_id) &&
         !changes->run_again)
         return admin_fail(a, OUTCOME_NOT_ALLOWED,
@@ -363,12 +397,7 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
                           "its ID was already used, so a replay could do the same work twice");
     if (span_eq_text(letter.facts.reason, dead_reason_word(DEAD_NOT_PUBLISHED)))
         return replay_publication(a, id, &letter, corrected != NULL);
-    if (letter.facts.offset < 0) { // a request of the API or a command; its letter identifies it
-        letter.facts.topic = own_topic(a, true, value_text(letter.parsed, "tenant_id"));
-        letter.facts.partition = -1 - letter.record.partition;
-        letter.facts.offset = letter.record.offset;
-        letter.facts.timestamp_ms = letter.record.timestamp_ms;
-    }
+    set_origin(a, &letter);
     const struct json_value *record = corrected != NULL ? corrected : letter.parsed;
     bool is_event = corrected == NULL && !letter.facts.omitted &&
                     config_first_source(a->cfg, letter.facts.topic) != NULL;

@@ -31,19 +31,22 @@ function lettersDialog(verb, filter) {
       return letters.length > 0;
     },
     async run(values, { closed }) {
-      let [applied, refused] = [0, 0];
+      let [applied, waiting, refused, why] = [0, 0, 0, ""];
       for (const { id } of letters) {
         if (closed.aborted) break;
         try {
-          await post(path`/dead-letters/${id}/${verb}`, values);
-          applied++;
+          const { outcome } = await post(path`/dead-letters/${id}/${verb}`, values);
+          if (outcome === "waiting") waiting++;
+          else applied++;
         } catch (error) {
           if (!(error instanceof Problem && [400, 404, 409].includes(error.status))) throw error;
           refused++;
+          why ||= `: ${error.message}`;
         }
-        patch(text, `${plural(applied + refused, "record")} processed. Close this dialog to stop.`);
+        patch(text, `${plural(applied + waiting + refused, "record")} processed. Close this dialog to stop.`);
       }
-      return `${count(applied)} of ${plural(letters.length, "record")} ${verb}ed, ${count(refused)} refused.`;
+      const pending = waiting ? `, ${count(waiting)} sent but not applied yet` : "";
+      return `${count(applied)} of ${plural(letters.length, "record")} ${verb}ed${pending}, ${count(refused)} refused${why}.`;
     },
   };
 }

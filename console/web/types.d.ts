@@ -313,7 +313,8 @@ type Resolution = Record<"matched" | "ambiguous" | "absent" | "other_rows" | "de
 };
 type OperationDetail = Operation & UnknownOperation & Approval & { remote_key: string | null; run_status: string; declaration: { compensate_tool?: string }; undo_state: string | null };
 
-interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at" | "dismissed_at", string | null> {
+interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at" | "dismissed_at" | "replaced_by", string | null> {
+  rejected_replays: number;
   id: string;
   at: string;
   reason: string;

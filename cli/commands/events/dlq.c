@@ -19,6 +19,8 @@ static void print_letter(void *opaque, const struct json_value *v, struct span n
                   field_integer(v, "original_offset"));
     text_addf(&t, "  %-18s ", field_text(v, "reason"));
     text_add_json(&t, json_text(json_get(v, "detail")));
+    if (field_integer(v, "rejected_replays") > 0)
+        text_addf(&t, " (rejected replays: %lld)", field_integer(v, "rejected_replays"));
     printf("%s (%lld bytes)\n", t.p, field_integer(v, "bytes"));
 }
 

@@ -1,13 +1,23 @@
 import { action, checkbox, field, jsonField } from "../actions.js";
 import { get, getExact, path, post } from "../api.js";
 import { bulkLettersAction } from "../bulk-letters.js";
-import { badge, block, code, empty, facts, json, link, notice, pager, payload, table, time } from "../components.js";
+import { badge, block, code, empty, facts, json, link, notice, pager, payload, small, table, time } from "../components.js";
 import { h } from "../dom.js";
 import { AGES, filterForm, listQuery, selectFilter, shownFilter, textFilter } from "../filters.js";
 import { dateTime, plural, words } from "../format.js";
 
+/** @type {Record<string, string>} */
+const REPLAYED = {
+  waiting: "Sent the record, but it is not applied yet. If it is rejected, the list shows why.",
+  duplicate: "An earlier replay was applied, so this one did nothing.",
+};
+
 /** @param {DeadLetter} letter */
-const state = ({ replayed_at, dismissed_at }) => (replayed_at ? badge("replayed", "good") : dismissed_at ? badge("dismissed") : badge("rejected", "bad"));
+function state({ replayed_at, dismissed_at, rejected_replays, replaced_by }) {
+  if (replaced_by) return badge("replaced");
+  if (replayed_at) return badge("replayed", "good");
+  return dismissed_at ? badge("dismissed") : badge(rejected_replays > 0 ? "rejected again" : "rejected", "bad");
+}
 
 /** @param {Route} route @returns {Promise<View>} */
 export async function deadLettersPage(route) {
@@ -15,7 +25,7 @@ export async function deadLettersPage(route) {
   const page = await get("/dead-letters", listQuery(route));
   const rows = table(page.items, {
     Key: (letter) => link(path`#/dead-letters/${letter.id}`, letter.key || `No key (${letter.id})`),
-    State: state,
+    State: (letter) => [state(letter), letter.rejected_replays > 0 && small(plural(letter.rejected_replays, "rejected replay"))],
     Problem: (letter) => letter.detail ?? words(letter.reason),
     Rejected: (letter) => time(letter.at),
   });
@@ -69,7 +79,7 @@ export async function deadLetterPage(route) {
       ],
       jsonField("Corrected record", "record", "Leave empty to send the original. If you copy it from this page, restore any masked values."),
     ],
-    run: (values) => post(`${url}/replay`, values).then(({ outcome }) => `Replayed the record: ${words(outcome)}.`),
+    run: (values) => post(`${url}/replay`, values).then(({ outcome }) => REPLAYED[outcome] ?? `Replayed the record: ${words(outcome)}.`),
   });
   /** @returns {import("../actions.js").Dialog} */
   const dismiss = () => ({
@@ -92,6 +102,8 @@ export async function deadLetterPage(route) {
         Code: code(letter.reason),
         ID: code(letter.id),
       }),
+      letter.replaced_by &&
+        notice("warn", "A replay of this record was rejected.", link(path`#/dead-letters/${letter.replaced_by}`, "Show the current entry")),
       notice("bad", `Rejected: ${letter.detail ?? words(letter.reason)}`),
       payload("Record", record(letter)),
     ],
