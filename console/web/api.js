@@ -1,14 +1,20 @@
 // The HTTP API client and the signed-in session.
 
 const TOKEN = "holdfast.token";
+// Each sign-out stores a new mark, which all tabs share. A token is valid under the mark that it was entered with.
+const SIGN_OUT = `holdfast.sign-out ${location.pathname}`;
 const TIMEOUT_MS = 30000;
 
 export class Problem extends Error {
-  /** @param {number} status 0 if there was no response @param {string} detail @param {string} [advice] */
-  constructor(status, detail, advice) {
+  /**
+   * @param {number} status 0 if there was no response @param {string} detail @param {string} [advice]
+   * @param {Result} [result] of a refused action
+   */
+  constructor(status, detail, advice, result) {
     super(detail);
     this.status = status;
     this.advice = advice;
+    this.result = result;
   }
 }
 
@@ -61,7 +67,7 @@ export function takeWarnings() {
 /** @param {string} url @param {string} [body] */
 async function request(url, body) {
   const { hash } = location;
-  const token = sessionStorage.getItem(TOKEN);
+  const token = currentToken();
   const headers = { ...(token && { Authorization: `Bearer ${token}` }), ...(body && { "Content-Type": "application/json" }) };
   let response, text;
   try {
@@ -83,7 +89,7 @@ async function request(url, body) {
   if (session?.by_proxy && !response.headers.get("Content-Type")?.includes("problem+json") && [0, 401, 403].includes(response.status))
     throw new Problem(403, "Your sign-in has expired.", "Reload the page.");
   const problem = response.headers.get("Content-Type")?.includes("problem+json") ? JSON.parse(text) : {};
-  throw new Problem(response.status, problem.detail ?? `The server responded with status ${response.status}.`, problem.advice);
+  throw new Problem(response.status, problem.detail ?? `The server responded with status ${response.status}.`, problem.advice, problem.result);
 }
 
 /** @template T @param {string} url @param {Record<string, Parameter>} parameters @returns {Promise<T>} */
@@ -108,7 +114,7 @@ export async function post(url, body) {
  * @param {string} url @param {Record<string, Parameter>} parameters @param {AbortSignal} signal
  */
 export async function* events(url, parameters, signal) {
-  const token = sessionStorage.getItem(TOKEN);
+  const token = currentToken();
   const headers = { ...(token && { Authorization: `Bearer ${token}` }) };
   const response = await fetch(`api/v1${withQuery(url, parameters)}`, { headers, redirect: "manual", signal });
   if (!response.ok || !response.body) throw new Problem(response.status, "The stream is not available.");
@@ -135,14 +141,29 @@ export let session = null;
 
 export const isOperator = () => session?.role === "operator";
 export const seesPayloads = () => Boolean(session) && session?.role !== "viewer";
-export const hasToken = () => TOKEN in sessionStorage;
+export const hasToken = () => currentToken() !== null;
+
+const signOutMark = () => localStorage.getItem(SIGN_OUT) ?? "";
+
+/** Discards the token, and what the page shows, if any tab has signed out since it was entered. */
+function currentToken() {
+  if (TOKEN in sessionStorage && (sessionStorage.getItem(SIGN_OUT) ?? "") !== signOutMark()) {
+    setToken(null);
+    document.body.hidden = true;
+    location.reload();
+  }
+  return sessionStorage.getItem(TOKEN);
+}
+
+// A tab that shows another site gets no event, and may come back from the browser's cache without loading.
+for (const event of ["storage", "pageshow"]) addEventListener(event, currentToken);
 
 // The token is kept only in open tabs. A new tab asks the others for it.
 const tabs = new BroadcastChannel(`holdfast ${location.pathname}`);
 tabs.onmessage = (/** @type {MessageEvent} */ { data }) => {
-  if (data.wanted && hasToken()) tabs.postMessage({ token: sessionStorage.getItem(TOKEN) });
-  if ((data.token && !hasToken()) || (data.signedOut && hasToken())) {
-    setToken(data.token ?? null);
+  if (data.wanted && hasToken()) tabs.postMessage({ token: currentToken(), mark: signOutMark() });
+  if (data.token && data.mark === signOutMark() && !hasToken()) {
+    setToken(data.token);
     dispatchEvent(new Event("refresh"));
   }
 };
@@ -155,13 +176,17 @@ export async function loadSession() {
 /** @param {string | null} token */
 export function setToken(token) {
   session = null;
+  sessionStorage.setItem(SIGN_OUT, signOutMark());
   if (token) sessionStorage.setItem(TOKEN, token);
   else sessionStorage.removeItem(TOKEN);
 }
 
-/** Also signs out the other tabs. */
+/** A random name, which needs no secure context. */
+export const randomId = () => crypto.getRandomValues(new BigUint64Array(1))[0].toString(36);
+
+/** Also signs out the other tabs, including those that show another site now. */
 export function signOut() {
+  localStorage.setItem(SIGN_OUT, randomId());
   setToken(null);
-  tabs.postMessage({ signedOut: true });
   location.reload();
 }

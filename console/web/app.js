@@ -31,6 +31,7 @@ function draw(view, loadedAt) {
   page.removeAttribute("aria-busy");
   if (shown?.hash !== location.hash) {
     page.querySelector("form")?.reset();
+    for (const input of page.querySelectorAll("input")) input.setCustomValidity("");
     scrollTo(0, 0);
   }
   if (moved) byId("main").focus({ preventScroll: true });
@@ -43,7 +44,8 @@ function draw(view, loadedAt) {
 function enterTenant() {
   const { path, section, id, query } = currentLocation();
   const tenant = currentTenant();
-  if (!tenant || id || query.get("tenant") || !(section?.byTenant || path === "/")) return;
+  const namesTenant = id && ["runs", "operations"].includes(section?.path ?? "");
+  if (!tenant || namesTenant || query.get("tenant") || !(section?.byTenant || path === "/")) return;
   if (path === "/") history.replaceState(null, "", withQuery("#/runs", { tenant }));
   else history.replaceState(null, "", withQuery(`#${path}`, { ...listQuery({ query }), tenant }));
 }
@@ -63,6 +65,8 @@ async function load() {
   return Promise.all([status.catch(() => undefined), page({ path, id: decodeURIComponent(id), query, status })]);
 }
 
+const withoutFilters = () => currentLocation().query.size > 0 && h("p", {}, link(`#${currentLocation().path}`, "Clear the filters"));
+
 /** Returns whether to keep refreshing. @param {unknown} error */
 function drawError(error) {
   const status = error instanceof Problem ? error.status : 0;
@@ -79,7 +83,7 @@ function drawError(error) {
     setToken(null);
     byId("token").focus();
   } else {
-    draw({ title: status === 404 ? "Not found" : "Cannot load this page", body: errorNotice(error) });
+    draw({ title: status === 404 ? "Not found" : "Cannot load this page", body: [errorNotice(error), status === 400 && withoutFilters()] });
   }
   drawSidebar();
   return status !== 401 && status !== 403;

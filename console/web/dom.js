@@ -1,7 +1,7 @@
 // Builds and updates the DOM. Strings always become text nodes; nothing here parses HTML.
 
 const SVG_TAGS = new Set(["svg", "path"]);
-const HANDLERS = ["onclick", "onchange", "onsubmit", "onpointermove", "onpointerleave"];
+const HANDLERS = ["onclick", "onchange", "oninput", "onsubmit", "onpointermove", "onpointerleave"];
 
 /** @param {Child} child @returns {Node[]} */
 function nodes(child) {
@@ -40,14 +40,18 @@ function patchElement(old, next) {
   for (const name of old.getAttributeNames()) if (!next.hasAttribute(name) && name !== "open") old.removeAttribute(name);
   for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) setAttribute(old, name, value);
   for (const name of HANDLERS) Reflect.set(old, name, Reflect.get(next, name));
-  // A refresh can move another row to this checkbox.
-  if ("controlled" in next.dataset) Reflect.set(old, "checked", next.hasAttribute("checked"));
+  // The page decides the state of these, because a refresh can move another row to a checkbox, and Back changes a choice.
+  const property = next instanceof HTMLSelectElement ? "value" : "checked";
+  const state = Reflect.get(next, property);
   patch(old, [...next.childNodes]);
+  if ("controlled" in next.dataset && Reflect.get(old, property) !== state) Reflect.set(old, property, state);
 }
+
+const nameOf = (/** @type {Node} */ node) => (node instanceof Element ? node.getAttribute("name") : null);
 
 /**
  * Updates the children in place, so that a refresh keeps focus, selection, scroll positions, typed text and open
- * <details>. Elements marked data-keep are left as they are.
+ * <details>. Elements marked data-keep are left as they are. What was entered never moves to a field of another name.
  * @param {Element} parent @param {Child} content
  */
 export function patch(parent, content) {
@@ -56,7 +60,7 @@ export function patch(parent, content) {
   after.forEach((next, index) => {
     const old = /** @type {HTMLElement | Text | undefined} */ (before[index]);
     if (!old) parent.append(next);
-    else if (old.nodeName !== next.nodeName) old.replaceWith(next);
+    else if (old.nodeName !== next.nodeName || nameOf(old) !== nameOf(next)) old.replaceWith(next);
     else if (old instanceof Text) {
       if (old.data !== next.nodeValue) old.nodeValue = next.nodeValue;
     } else {

@@ -23,21 +23,29 @@ function toggleLive() {
   if (live) dispatchEvent(new Event("refresh"));
 }
 
-/** The tenant that lists show, if the session is limited to some. */
+/** The tenant that the address names. */
+function addressedTenant() {
+  const { section, id, query } = currentLocation();
+  if (id && section?.path === "operations") return id.split(/\/|%2F/i)[0];
+  return query.get("tenant") ?? (id && section?.path === "runs" ? "default" : null);
+}
+
+/** The tenant that pages show, if the session is limited to some: that of the address, or else the last one. */
 export function currentTenant() {
   const tenants = session?.tenants ?? [];
-  return [sessionStorage.getItem(TENANT), tenants[0]].find((name) => name && tenants.includes(name));
+  const tenant = [addressedTenant(), sessionStorage.getItem(TENANT), tenants[0]].find((name) => name && tenants.includes(name));
+  if (tenant) sessionStorage.setItem(TENANT, tenant);
+  return tenant;
 }
 
 /** @param {string[]} tenants */
 function tenantChoice(tenants) {
   function onchange(/** @type {Event} */ event) {
     const tenant = /** @type {HTMLSelectElement} */ (event.target).value;
-    sessionStorage.setItem(TENANT, tenant);
     location.hash = withQuery(`#/${currentLocation().section?.path ?? "runs"}`, { tenant });
   }
-  const options = tenants.map((name) => h("option", { selected: name === currentTenant() }, name));
-  return h("label.field", {}, "Your tenant", h("select", { onchange }, options));
+  const options = tenants.map((name) => h("option", { value: name, selected: name === currentTenant() }, name));
+  return h("label.field", {}, "Your tenant", h("select", { onchange, "data-controlled": true }, options));
 }
 
 /** @param {import("./routes.js").Section} section */
