@@ -1,7 +1,7 @@
 // Elements that several pages share.
 import { Problem, isOperator, path, seesPayloads, withQuery } from "./api.js";
 import { h } from "./dom.js";
-import { capitalize, dateTime, relative, words } from "./format.js";
+import { capitalize, dateTime, moment, relative, words } from "./format.js";
 
 /** @type {Record<string, string>} */
 const TONES = {
@@ -57,8 +57,11 @@ export function here(route, changes) {
   return withQuery(`#${route.path}`, { ...current, cursor: null, ...changes });
 }
 
-/** @param {string | null} at */
-export const time = (at, format = relative) =>
+/** A past time as its age. A future one decides something, so it is also given exactly. @param {number} time Unix milliseconds */
+const when = (time) => (time - Date.now() < 2000 ? relative(time) : [moment(time), small(relative(time))]);
+
+/** @param {string | null} at @param {(time: number) => Child} [format] */
+export const time = (at, format = when) =>
   at && h("time", { datetime: at, title: dateTime(Date.parse(at)) }, format(Date.parse(at)));
 
 /** @param {string | null | undefined} text */

@@ -2,17 +2,19 @@
 import { field } from "./actions.js";
 import { here } from "./components.js";
 import { h, submitTo } from "./dom.js";
-import { words } from "./format.js";
+import { withZone, words } from "./format.js";
 
 /** @typedef {Record<string, string[]>} Filter */
 
 export const AGES = { "": "Any time", "15m": "Last 15 minutes", "1h": "Last hour", "24h": "Last 24 hours", "7d": "Last 7 days" };
 
+const isTime = (/** @type {string} */ name) => /(since|until)$/.test(name);
+
 /** Every parameter that has a value, except the cursor. @param {Iterable<[string, unknown]>} entries @returns {Filter} */
 export function filterOf(entries) {
   const filter = new Map();
   for (const [name, entry] of entries) {
-    const value = String(entry).trim();
+    const value = isTime(name) ? withZone(String(entry).trim()) : String(entry).trim();
     if (value && name !== "cursor") filter.set(name, [...(filter.get(name) ?? []), value]);
   }
   return Object.fromEntries(filter);
@@ -62,9 +64,19 @@ export function selectFilter(route, label, name, choices) {
   return h("label.field", {}, label, h("select", { name, onchange: apply }, options));
 }
 
+/** Keeps a mistyped time in its field. The server's refusal would replace the page. @param {Event} event */
+function checkTime(event) {
+  const input = /** @type {HTMLInputElement} */ (event.target);
+  const text = withZone(input.value.trim());
+  const valid = /^(\d{1,5}[smhd])?$/.test(text) || (/^\d{4}-\d\d-\d\d[Tt][\d:.]{8,}([Zz]|[+-]\d\d:\d\d)$/.test(text) && !Number.isNaN(Date.parse(text)));
+  input.setCustomValidity(valid ? "" : "Enter a date such as 2030-01-31, a time such as 2030-01-31 08:00, or an age such as 2h.");
+}
+
 /** One field for each value in the URL. @param {Route} route @param {string} label @param {string} name @param {Attributes} attributes */
 export const textFilter = (route, label, name, attributes) =>
-  (route.query.has(name) ? route.query.getAll(name) : [""]).map((value) => field(label, name, { value, ...attributes }));
+  (route.query.has(name) ? route.query.getAll(name) : [""]).map((value) =>
+    field(label, name, { value, ...attributes, ...(isTime(name) && { placeholder: "2030-01-31 08:00", oninput: checkTime }) }),
+  );
 
 /** Hides fields until they are asked for, or one of them has a value. @param {Route} route @param {Child} fields */
 export function moreFilters(route, fields) {

@@ -122,7 +122,7 @@ export async function operationsPage(route) {
     textFilter(route, "Tool", "tool", { maxlength: 200, placeholder: "Any tool" }),
     textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
     selectFilter(route, "First sent", "since", Object.entries(AGES)),
-    textFilter(route, "First sent before", "until", { maxlength: 40, placeholder: "2030-01-31T08:00:00Z" }),
+    textFilter(route, "First sent before", "until", { maxlength: 40 }),
   ];
   const save = () =>
     download("/export/operations", shownFilter(route), "unknown-operations.csv").catch((error) => toast(error.message));

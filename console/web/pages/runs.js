@@ -50,7 +50,7 @@ const rareFields = (route) => [
   textFilter(route, "Label", "label", { maxlength: 400, placeholder: "key=value" }),
   seesPayloads() && textFilter(route, "Key", "key", { placeholder: "Any key" }),
   selectFilter(route, "Created", "since", Object.entries(AGES)),
-  textFilter(route, "Created before", "until", { maxlength: 40, placeholder: "2030-01-31T08:00:00Z" }),
+  textFilter(route, "Created before", "until", { maxlength: 40 }),
   textFilter(route, "Build", "build", { maxlength: 200, placeholder: "Any build" }),
   selectFilter(route, "Ended", "ended_since", Object.entries(AGES)),
   selectFilter(route, "Rolled back", "rolled_back", [
