@@ -1,8 +1,9 @@
 // Operator actions. Each opens a dialog that asks for a reason.
 import { JsonText, Problem, isOperator, path, post, withQuery } from "./api.js";
-import { errorNotice, small } from "./components.js";
+import { errorNotice, notice, small } from "./components.js";
 import { byId, h, patch, submitTo } from "./dom.js";
 import { capitalize } from "./format.js";
+import { AlreadyArrived } from "./once.js";
 
 const TOAST_MS = 6000;
 let toastTimer = 0;
@@ -20,7 +21,7 @@ export const field = (label, name, attributes = {}, hint) =>
 
 /** @param {string} label @param {string} name @param {string} [hint] @param {string} [text] the initial one */
 export const jsonField = (label, name, hint, text) =>
-  h("label.field", {}, `${label} (JSON)`, h("textarea", { name, rows: text ? 10 : 3, spellcheck: "false" }, text), small(hint));
+  h("label.field", {}, `${label} (JSON)`, h("textarea", { name, rows: Math.min(10, Math.max(3, text?.split("\n").length ?? 0)), spellcheck: "false" }, text), small(hint));
 
 /** @param {string} label @param {string} hint @param {Attributes} attributes */
 const choice = (label, hint, attributes) => h("label.choice", {}, h("input", attributes), h("span", {}, label, small(hint)));
@@ -62,39 +63,40 @@ export function readForm(form, optional = []) {
  * @property {Child} [fields]
  * @property {boolean} [danger]
  * @property {boolean} [focusReason] the fields are optional, so typing starts in the reason
- * @property {(closed: AbortSignal) => Promise<boolean>} [prepare] the submit button is enabled if this returns true
- * @property {(values: Record<string, unknown>, context: {requestId: string, closed: AbortSignal}) => Promise<string>} run
+ * @property {(closed: AbortSignal, enable: (ready: boolean) => void) => Promise<boolean>} [prepare]
+ *   the submit button is enabled if this returns true; `enable` changes that later
+ * @property {(values: Record<string, unknown>, context: {closed: AbortSignal}) => Promise<string>} run
  *   performs the action and returns the confirmation to show
  */
-
-const newRequestId = () => `console-${crypto.getRandomValues(new BigUint64Array(2)).join("-")}`;
 
 /** @param {Dialog} options */
 function openDialog({ title, text, confirm, fields, danger, focusReason, prepare, run }) {
   const closing = new AbortController();
   const errors = h("div", { role: "alert" });
   const submit = h("button", { class: danger ? "danger" : "primary", disabled: Boolean(prepare) }, confirm);
+  const back = h("button", { type: "button", onclick: () => dialog.close() }, "Back");
   const dialog = /** @type {HTMLDialogElement} */ (h("dialog", { "aria-label": title }));
-  let requestId = newRequestId();
+  const enable = (/** @type {boolean} */ ready) => submit.toggleAttribute("disabled", !ready || submit.hasAttribute("hidden"));
 
   const fail = (/** @type {unknown} */ error) => (dialog.open ? patch(errors, errorNotice(error)) : toast(String(error)));
   const onsubmit = submitTo(async (form) => {
-    submit.toggleAttribute("disabled", true);
+    enable(false);
     patch(errors, null);
     try {
-      toast(await run(readForm(form), { requestId, closed: closing.signal }));
+      toast(await run(readForm(form), { closed: closing.signal }));
       dialog.close();
     } catch (error) {
-      // A refusal is final for its ID. After any other error, the same ID makes a second try safe.
-      if (error instanceof Problem && error.status === 409) requestId = newRequestId();
-      fail(error);
+      if (error instanceof AlreadyArrived && dialog.open) {
+        patch(errors, notice("info", error.message, error.advice));
+        submit.hidden = true; // another press would be a new request
+      } else fail(error);
     }
-    submit.removeAttribute("disabled");
-    if (dialog.open) submit.focus();
+    enable(true);
+    if (dialog.open) (submit.hidden ? back : submit).focus();
     dispatchEvent(new Event("refresh"));
   });
   const reason = field("Reason", "reason", { required: true, maxlength: 1000 }, "Recorded in the audit log.");
-  const buttons = h("div.buttons", {}, h("button", { type: "button", onclick: () => dialog.close() }, "Back"), submit);
+  const buttons = h("div.buttons", {}, back, submit);
   dialog.append(h("form", { onsubmit }, h("h2", {}, title), h("p.muted", {}, text), fields, reason, errors, buttons));
   dialog.onclose = () => {
     closing.abort();
@@ -103,7 +105,7 @@ function openDialog({ title, text, confirm, fields, danger, focusReason, prepare
   document.body.append(dialog);
   dialog.showModal();
   if (focusReason) reason.querySelector("input")?.focus();
-  prepare?.(closing.signal).then((ready) => submit.toggleAttribute("disabled", !ready), fail);
+  prepare?.(closing.signal, enable).then(enable, fail);
 }
 
 /** A button that only operators see. @param {string} label @param {() => Dialog} dialog @param {Attributes} [attributes] */
@@ -124,7 +126,7 @@ export function pauseAction(kind, name, paused, tenant) {
   /** @type {Dialog["run"]} */
   const run = (values) =>
     post(withQuery(path`/${kind}s/${name}/${verb}`, { tenant }), values).then(() => `${capitalize(verb)}d ${name}.`);
-  return action(capitalize(verb), () => ({ title, text: PAUSE_EFFECTS[kind], confirm: capitalize(verb), run }), {
-    "aria-label": title,
-  });
+  // A tenant's button also appears in rows that are about something narrower.
+  const label = kind === "tenant" ? title : `${capitalize(verb)} ${kind}`;
+  return action(label, () => ({ title, text: PAUSE_EFFECTS[kind], confirm: label, run }), { "aria-label": title });
 }

@@ -1,11 +1,12 @@
 // Retries, cancels or skips many runs. The preview collects their IDs, and the action takes exactly those.
-import { action, field, readForm } from "./actions.js";
+import { action, checkbox, field, readForm } from "./actions.js";
 import { Problem, post } from "./api.js";
-import { small } from "./components.js";
+import { small, taskLink } from "./components.js";
 import { h, patch } from "./dom.js";
 import { bodyFilter, describeFilter } from "./filters.js";
 import { capitalize, count, plural } from "./format.js";
-import { afterHookChoice, effectChoice, noUndoChoice, retryRequest } from "./repair.js";
+import { noUndoChoice } from "./repair.js";
+import { effectChoices, overrideChoices, retryRequest, undecided, withLabels } from "./retry-options.js";
 import { retryModes } from "./run-actions.js";
 
 const CHUNK = 100;
@@ -14,10 +15,10 @@ const CHOICES = 50;
 const PAST = { retry: "retried", cancel: "cancelled", skip: "skipped" };
 
 /** @param {string} verb @param {Record<string, unknown>} request @param {AbortSignal} closed @param {(n: number) => void} progress */
-async function preview(verb, request, closed, progress) {
+async function preview(verb, request, closed, progress, detailed = verb !== "skip") {
   /** @type {BulkRun[]} */
   const runs = [];
-  const size = verb !== "skip" ? { preview: true, limit: CHUNK } : { limit: 1000 };
+  const size = detailed ? { preview: true, limit: CHUNK } : { limit: 1000 };
   let cursor = null;
   do {
     /** @type {BulkResult} */
@@ -35,6 +36,16 @@ function names(runs) {
   return runs.length > 0 && small(first.join(", ") + (runs.length > NAMED ? ` and ${count(runs.length - NAMED)} more` : ""));
 }
 
+/** Each is a link, because the retry of one run has more options. @param {BulkRun[]} refused */
+function refusals(refused) {
+  const links = refused.slice(0, NAMED).map((run) => [" ", taskLink(run)]);
+  const first = withLabels(refused[0]?.refusal ?? "");
+  return refused.length > 0 && h("span.line", {}, `Without an option, ${count(refused.length)} will be refused: ${first}. To decide one by one, open`, links);
+}
+
+/** A bulk retry leaves these out unless its filter selects them. @param {Record<string, unknown>} filter @param {AbortSignal} closed */
+const rolledBackRuns = (filter, closed) => preview("retry", { filter: { ...filter, rolled_back: true } }, closed, () => {}, false);
+
 /** @param {keyof typeof PAST} verb @param {import("./filters.js").Filter} selection @returns {import("./actions.js").Dialog} */
 function bulkDialog(verb, selection) {
   const past = PAST[verb];
@@ -44,25 +55,39 @@ function bulkDialog(verb, selection) {
   const text = h("span", { role: "status" }, "Counting…");
   /** @type {BulkRun[]} */
   let runs = [];
-  const optionsOf = (/** @type {Record<string, unknown>} */ values) => (verb === "retry" ? retryRequest(values) : values);
+  /** @param {Record<string, unknown>} values @param {Record<string, unknown>} selected */
+  const requestOf = ({ rolled_back, ...values }, selected) => ({
+    ...(verb === "retry" ? retryRequest(values) : values),
+    filter: rolled_back ? { ...selected, rolled_back } : selected,
+  });
   const step = field("Step", "from", { maxlength: 200 });
   const decisions = h("div.fields");
   const failing = Boolean(filter.failing) || String(filter.group).startsWith("run-");
-  const controls = h("div.fields", {}, verb === "retry" ? [retryModes(failing), step, decisions, afterHookChoice()] : noUndoChoice());
-  let latest = 0;
-  step.hidden = true;
+  const choice = effectChoices();
+  const overrides = overrideChoices(["allow_superseded", "allow_after_hook"]);
+  const rolledBack = checkbox("Retry the runs that were rolled back instead", "rolled_back", "The calls that were undone are sent again.");
+  const controls = h("div.fields", {}, verb === "retry" ? [rolledBack, retryModes(failing), step, decisions, overrides.element] : noUndoChoice());
+  const chosen = () => readForm(/** @type {HTMLFormElement} */ (text.closest("form")), ["reason"]);
+  let [latest, leftOut] = [0, 0];
+  step.hidden = rolledBack.hidden = true;
 
-  /** Counts with the chosen options. @param {AbortSignal} closed @param {boolean} newCut the decisions no longer apply */
+  /**
+   * Counts with the chosen options. Returns whether any run matches, or nothing if a later count has begun.
+   * @param {AbortSignal} closed @param {boolean} newCut other effects may stand after it
+   */
   async function recount(closed, newCut) {
-    if (newCut) decisions.replaceChildren();
-    const values = readForm(/** @type {HTMLFormElement} */ (text.closest("form")), ["reason"]);
     const turn = ++latest;
-    step.hidden = values.mode !== "from";
-    const found = await preview(verb, { ...optionsOf(values), filter }, closed, (n) => turn === latest && patch(text, `Counting… ${count(n)}`));
-    if (turn !== latest) return found.length > 0;
+    const find = (/** @type {Record<string, unknown>} */ values) =>
+      preview(verb, requestOf(values, filter), closed, (n) => turn === latest && patch(text, `Counting… ${count(n)}`));
+    step.hidden = chosen().mode !== "from";
+    let found = await find(newCut ? undecided(chosen()) : chosen());
+    if (newCut && turn === latest) {
+      const open = new Map(found.flatMap((run) => run.after_cut ?? []).map((item) => [item.name, item]));
+      patch(decisions, [...open.values()].slice(0, CHOICES).map(choice));
+      if ([...decisions.querySelectorAll("select")].some(({ value }) => value)) found = await find(chosen());
+    }
+    if (turn !== latest) return undefined;
     runs = found;
-    const open = new Map(runs.flatMap((run) => run.after_cut ?? []).map((item) => [item.name, item]));
-    if (!decisions.hasChildNodes()) decisions.append(...[...open.values()].slice(0, CHOICES).map(effectChoice));
     const undos = runs.reduce((sum, run) => sum + (run.undos ?? 0), 0);
     const undone = undos > 0 ? ` This starts ${plural(undos, "undo")}.` : "";
     const rule = failing
@@ -70,10 +95,10 @@ function bulkDialog(verb, selection) {
       : verb === "skip" || filter.stopped
         ? "Only runs that stop a key are affected."
         : `Only the latest run of a task is affected, and a child task is ${past} through its parent.`;
-    const leftOut = verb === "retry" && !failing && !filter.rolled_back ? " Runs that were rolled back are left out." : "";
+    const others = leftOut > 0 && !chosen().rolled_back ? ` Left out because of a rollback: ${plural(leftOut, "run")}.` : "";
     const refused = runs.filter((run) => run.refusal);
-    const why = refused.length ? ` Without an option, ${count(refused.length)} will be refused: ${refused[0]?.refusal}.` : "";
-    patch(text, [`${plural(runs.length - refused.length, "run")} will be ${past}.${undone}${why} ${rule}${leftOut}`, names(runs)]);
+    for (const { refusal } of refused) overrides.reveal(refusal);
+    patch(text, [`${plural(runs.length - refused.length, "run")} will be ${past}.${undone}${others} ${rule}`, names(runs), refusals(refused)]);
     return runs.length > 0;
   }
 
@@ -83,10 +108,24 @@ function bulkDialog(verb, selection) {
     confirm: `${capitalize(verb)} runs`,
     danger: verb !== "retry",
     fields: [describeFilter(selection), verb !== "skip" && controls],
-    prepare(closed) {
-      controls.onchange = ({ target }) =>
-        recount(closed, ["mode", "from"].includes(/** @type {HTMLInputElement} */ (target).name)).catch((error) => patch(text, String(error)));
-      return recount(closed, true);
+    async prepare(closed, enable) {
+      if (verb === "retry" && !failing && !("rolled_back" in filter)) leftOut = (await rolledBackRuns(filter, closed)).length;
+      rolledBack.hidden = leftOut === 0;
+      let newCut = true; // until a count has finished
+      async function update() {
+        enable(false); // what is confirmed must be what the dialog shows
+        const ready = await recount(closed, newCut);
+        if (ready === undefined) return false;
+        newCut = false;
+        enable(ready);
+        return ready;
+      }
+      controls.onchange = ({ target }) => {
+        newCut ||= ["mode", "from", "rolled_back"].includes(/** @type {HTMLInputElement} */ (target).name);
+        update().catch((error) => patch(text, String(error)));
+      };
+      await update();
+      return runs.length > 0;
     },
     async run(values, { closed }) {
       if (values.mode === "from" && !values.from) throw new Problem(400, "Name the step.");
@@ -98,9 +137,9 @@ function bulkDialog(verb, selection) {
         const chunk = runs.slice(done, done + CHUNK);
         const run = chunk.map(({ run_id }) => run_id);
         const later = chunk.flatMap((one) => [one.followed_by, one.next_follower]).filter((id) => complete.has(id));
-        const options = { ...optionsOf(values), ...(later.length > 0 && { also_retried: later }) };
+        const options = { ...requestOf(values, { ...lasting, run }), ...(later.length > 0 && { also_retried: later }) };
         /** @type {BulkResult} */
-        const page = await post(`/bulk/${verb}`, { ...options, filter: { ...lasting, run }, limit: CHUNK });
+        const page = await post(`/bulk/${verb}`, { ...options, limit: CHUNK });
         [done, applied, refused] = [done + run.length, applied + page.applied, refused + page.refused];
         patch(text, `${plural(done, "run")} processed. Close this dialog to stop.`);
       }

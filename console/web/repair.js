@@ -1,16 +1,14 @@
-// The steps and the rollback of a run, and the dialogs that retry it or roll it back after a preview.
-import { action, checkbox, radios } from "./actions.js";
+// The steps and the rollback of a run, and the dialogs that roll it back after a preview.
+import { action, checkbox } from "./actions.js";
 import { adviceOf, localTimes } from "./advice.js";
 import { path, post } from "./api.js";
 import { badge, block, card, errorNotice, here, json, link, notice, operationUrl, small, table, taskUrl, time } from "./components.js";
 import { h, patch } from "./dom.js";
-import { capitalize, clock, count, duration, plural } from "./format.js";
+import { clock, count, duration, plural } from "./format.js";
 import { countByStatus, countsLine, troubleFirst } from "./shortened.js";
 
 const VALUE_SHOWN = 70;
-const REUSED_SHOWN = 5;
-const REPEATED_SHOWN = 30;
-const PREVIEW = { dry_run: true, reason: "Preview" };
+export const PREVIEW = { dry_run: true, reason: "Preview" };
 
 /** @type {Record<RollbackCall["state"], [label: string, tone: string]>} */
 const STATES = {
@@ -106,7 +104,7 @@ function lostCalls({ lost_calls }) {
 }
 
 /** @param {string} title @param {Child[]} items */
-const previewList = (title, items) =>
+export const previewList = (title, items) =>
   h("section", { "aria-label": title }, h("h3", {}, title), items.length ? h("ul", {}, items.map((item) => h("li", {}, item))) : small("Nothing."));
 
 /** @param {RollbackSummary} rollback */
@@ -181,127 +179,6 @@ export function rollbackAction(task, run) {
         return true;
       },
       run: (values) => post(url, values).then(() => "Started the rollback."),
-    };
-  });
-}
-
-const DECISION = "decision:";
-const SIGNAL_CHOICES = { "": "Not decided", reuse: "Deliver it again", leave: "Leave it, and wait for a new one" };
-
-/** @param {Record<string, unknown>} values */
-export function retryRequest({ mode, from, ...values }) {
-  /** @type {Record<string, string[]>} */
-  const decisions = {};
-  for (const key of Object.keys(values).filter((name) => name.startsWith(DECISION))) {
-    (decisions[String(values[key])] ??= []).push(key.slice(DECISION.length));
-    delete values[key];
-  }
-  return { ...values, ...decisions, ...(mode === "from" ? { from } : mode !== "restart" && { [String(mode)]: true }) };
-}
-
-/** @param {Decidable} effect */
-export function effectChoice({ name, kind, undoable }) {
-  const choices = kind === "signal" ? SIGNAL_CHOICES : {
-    "": "Ask if a new call comes first",
-    reuse: "Reuse it even if its request has changed",
-    ...(undoable && { undo: "Undo it" }),
-    leave: "Leave it, and send new calls",
-  };
-  const options = Object.entries(choices).map(([value, label]) => h("option", { value }, label));
-  return h("label.field", {}, name, h("select", { name: DECISION + name }, options));
-}
-
-export const afterHookChoice = () => checkbox("Allow after a failure hook", "allow_after_hook", "The hook undoes no work that is reused.");
-
-/**
- * Counts the items that share a kind and a fate if there are more than `shown`, and lists those only on request.
- * @param {PreviewItem[]} items @param {number} shown @param {(item: PreviewItem) => Child} line
- */
-function counted(items, shown, line) {
-  return [...Map.groupBy(items, ({ kind, note }) => `${kind}: ${note}`).values()].flatMap((group) => {
-    if (group.length <= shown) return group.map(line);
-    const [{ kind, note }] = group;
-    const summary = h("summary", {}, kind === "child" ? `${count(group.length)} children` : plural(group.length, kind), " ", small(`each: ${note}`));
-    return [h("details", {}, summary, h("ul", {}, group.map((item) => h("li", {}, item.operation_id ? line(item) : item.name))))];
-  });
-}
-
-/** @param {RetryPreview} preview */
-function retryPreview({ reused, repeated, refusal, warning, resumes, signals }) {
-  const item = (/** @type {PreviewItem} */ { name, kind, note }) => [`${name} `, small(`${kind}: ${note}`)];
-  const consumed = [...new Set(signals.map(({ signal }) => `signal:${signal}`))];
-  const standing = reused.filter((one) => one.operation_id);
-  const code = reused.length || resumes ? "the handler's code, except what is reused" : "all of the handler's code";
-  return [
-    refusal && notice("warn", "This retry would be refused now.", `${capitalize(refusal)}.`),
-    warning && notice("warn", `${capitalize(warning)}.`),
-    previewList("Reuses", [...(resumes ? ["the last checkpoint"] : []), ...counted(reused.filter((one) => !one.operation_id), REUSED_SHOWN, item)]),
-    previewList("Executes or sends again", repeated.length ? counted(repeated, REPEATED_SHOWN, item) : [code]),
-    standing.length > 0 && previewList("Stands after the cut", counted(standing, REPEATED_SHOWN, effectChoice)),
-    consumed.length > 0 && previewList("Consumed after the cut", consumed.map((name) => effectChoice({ name, kind: "signal" }))),
-  ];
-}
-
-/** @param {Task} task @param {Run} run */
-export function retryAction(task, run) {
-  const url = path`/runs/${run.run_id}/retry`;
-  const unsettled = run.operations.some(({ status }) => status === "unknown" || status === "dispatching");
-  return action(run.failing ? "Retry from a step" : "Retry", () => {
-    const preview = h("div.preview", { role: "status" }, "Loading the preview…");
-    const steps = h("select", { name: "from" });
-    const stepField = h("label.field", { hidden: true }, "Step", steps);
-    const modes = radios(
-      "mode",
-      {
-        restart: ["Start again", "Tool calls that succeeded and recorded steps are reused."],
-        from: ["From a step", "That step and later ones are executed again. Unchanged calls are reused."],
-        resume: ["Resume", "Continue from the last checkpoint."],
-        fresh: ["Repeat everything", "Every tool call is made again, including those that succeeded."],
-      },
-      "restart",
-    );
-    const fromChoice = /** @type {HTMLElement} */ (modes.children[1]);
-    const allow = unsettled && checkbox("Retry despite unsettled operations", "allow_unsettled", "Their effects may happen twice.");
-    const afterHook = afterHookChoice();
-    let latest = 0;
-    /** @returns {Promise<RetryPreview | undefined>} */
-    async function refresh() {
-      const form = new FormData(/** @type {HTMLFormElement} */ (preview.closest("form")));
-      const chosen = { mode: form.get("mode"), from: form.get("from"), allow_unsettled: form.has("allow_unsettled") };
-      const turn = ++latest;
-      stepField.hidden = chosen.mode !== "from";
-      try {
-        /** @type {RetryPreview} */
-        const answer = await post(url, { ...retryRequest(chosen), allow_after_hook: form.has("allow_after_hook"), ...PREVIEW });
-        if (answer.refusal?.includes("--allow-after-hook")) afterHook.hidden = false;
-        if (turn === latest) patch(preview, retryPreview(answer));
-        return answer;
-      } catch (error) {
-        if (turn === latest) patch(preview, errorNotice(error));
-        return undefined;
-      }
-    }
-    fromChoice.hidden = afterHook.hidden = true;
-    for (const control of [modes, steps, allow, afterHook]) if (control) control.onchange = refresh;
-    return {
-      title: `Retry ${task.task_id}`,
-      text: run.failing ? "This replaces the run by a new one, and starts no undo." : "This creates a new run with the same input.",
-      confirm: "Retry",
-      fields: [modes, stepField, allow, afterHook, preview],
-      async prepare() {
-        const first = await refresh();
-        const names = first?.replays ? [...first.reused, ...first.repeated].map(({ name }) => name) : [];
-        patch(steps, names.map((name) => h("option", { value: name }, name)));
-        fromChoice.hidden = !names.length;
-        if (run.failing && names.length) fromChoice.querySelector("input")?.click();
-        return true;
-      },
-      async run(values, { requestId }) {
-        const { run_id, warning, outcome } = await post(url, { ...retryRequest(values), request_id: requestId });
-        location.hash = taskUrl({ ...task, run_id });
-        if (outcome === "resumed") return "Resumed the run.";
-        return warning ? `Created a new run, but ${warning}.` : "Created a new run.";
-      },
     };
   });
 }

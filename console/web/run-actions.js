@@ -1,7 +1,9 @@
 // Retry, skip, cancel and signal, for one run.
 import { action, field, jsonField, radios } from "./actions.js";
 import { path, post } from "./api.js";
-import { retryAction, rollbackAction, rollbackChoice } from "./repair.js";
+import { postOnce } from "./once.js";
+import { rollbackAction, rollbackChoice } from "./repair.js";
+import { retryAction } from "./retry.js";
 
 /** @param {boolean} failing the runs are open, and wait after an error */
 export const retryModes = (failing) =>
@@ -33,7 +35,7 @@ const retryNowAction = (task, run) =>
     title: `Retry ${task.task_id} now`,
     text: "The run continues without waiting for its backoff or a new build.",
     confirm: "Retry now",
-    run: (values, { requestId }) => post(path`/runs/${run.run_id}/retry`, { ...values, request_id: requestId }).then(() => "Resumed the run."),
+    run: (values) => postOnce(path`/runs/${run.run_id}/retry`, values).then(() => "Resumed the run."),
   }));
 
 /** @param {Task} task @param {Run} run */
@@ -56,7 +58,7 @@ function signalAction(task, run) {
       field("Name", "name", { required: true, maxlength: 64, value: awaited.length === 1 && awaited[0] }),
       jsonField("Payload", "payload", "Optional."),
     ],
-    run: (values, { requestId }) => post(path`/runs/${run.run_id}/signal`, { ...values, signal_id: requestId }).then(() => "Sent the signal."),
+    run: (values) => postOnce(path`/runs/${run.run_id}/signal`, values, "signal_id").then(() => "Sent the signal."),
   }));
 }
 
@@ -87,8 +89,7 @@ export function runActions(task, run) {
       danger: true,
       fields: rollbackChoice(run),
       focusReason: true,
-      run: (values, { requestId }) =>
-        post(`${url}/cancel`, { ...values, request_id: requestId }).then(() => "Cancelled the run."),
+      run: (values) => postOnce(`${url}/cancel`, values).then(() => "Cancelled the run."),
     })),
   ];
 }

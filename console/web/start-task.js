@@ -3,6 +3,7 @@ import { action, field, jsonField } from "./actions.js";
 import { isOperator, post } from "./api.js";
 import { small, taskUrl } from "./components.js";
 import { h } from "./dom.js";
+import { keepingId, requestIdFor } from "./once.js";
 
 /** @type {Record<string, string>} */
 const OUTCOMES = {
@@ -11,19 +12,19 @@ const OUTCOMES = {
   waiting: "Kafka has the task, but no pod has read it yet.",
 };
 
-/** @type {import("./actions.js").Dialog["run"]} */
-async function submit(values) {
+/** @param {string} title @param {Record<string, unknown>} values */
+async function submit(title, values) {
   // Deduplication by task ID makes a second try safe, also after the input was corrected.
-  const { outcome } = await post("/tasks", { input: {}, ...values });
+  const { outcome } = await keepingId(title, String(values.task_id), () => post("/tasks", { input: {}, ...values }));
   if (outcome !== "waiting") location.hash = taskUrl({ task_id: String(values.task_id), tenant_id: String(values.tenant_id ?? "default") });
   return OUTCOMES[outcome] ?? outcome;
 }
 
 /**
- * @param {string} title @param {{handler?: string, input?: string, tenant: string | null}} initial @param {string[]} suggested handlers
+ * @param {string} title @param {{handler?: string, input?: string, labels?: string, tenant: string | null}} initial @param {string[]} suggested handlers
  * @returns {import("./actions.js").Dialog}
  */
-const startDialog = (title, { handler, input, tenant }, suggested) => ({
+const startDialog = (title, { handler, input, labels, tenant }, suggested) => ({
   title,
   text: input
     ? "This starts a new task, which makes all of its calls anew. To reuse the calls that succeeded, retry the run instead."
@@ -33,10 +34,11 @@ const startDialog = (title, { handler, input, tenant }, suggested) => ({
     field("Handler", "handler", { required: true, maxlength: 64, list: "handlers", value: handler }),
     h("datalist", { id: "handlers" }, suggested.map((name) => h("option", { value: name }))),
     jsonField("Input", "input", "An object. Optional.", input),
-    field("Task ID", "task_id", { required: true, maxlength: 200, value: `console-${Date.now().toString(36)}` }),
+    jsonField("Labels", "labels", 'Such as {"customer": "acme"}. Optional.', labels),
+    field("Task ID", "task_id", { required: true, maxlength: 200, value: requestIdFor(title) }),
     field("Tenant", "tenant_id", { maxlength: 64, placeholder: "default", value: tenant }),
   ],
-  run: submit,
+  run: (values) => submit(title, values),
 });
 
 /** @param {Route} route @param {Status} [status] its handlers are suggested; a session that is limited to tenants has none */
@@ -44,12 +46,13 @@ export const startAction = (route, status) =>
   action("Start a task", () => startDialog("Start a task", { tenant: route.query.get("tenant") }, status?.handlers.map(({ name }) => name) ?? []));
 
 /** @param {Task} task @param {Run} run */
-export function startAgainAction(task, { handler, input }) {
+export function startAgainAction(task, { handler, input, labels }) {
   if (!isOperator() || input === null) return null;
   // The server puts a text in place of an input that it cannot decrypt, or that is too large.
   if (typeof input !== "object") return small("An input that is not shown cannot be copied.");
   if (JSON.stringify(input).includes('"[masked]"')) return small("A masked input cannot be copied.");
+  const text = (/** @type {unknown} */ value) => JSON.stringify(value ?? undefined, null, 2);
   return action("Start again with this input", () =>
-    startDialog(`Start ${handler} again`, { handler, input: JSON.stringify(input, null, 2), tenant: task.tenant_id }, []),
+    startDialog(`Start ${task.task_id} again`, { handler, input: text(input), labels: text(labels), tenant: task.tenant_id }, []),
   );
 }

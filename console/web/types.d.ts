@@ -19,7 +19,7 @@ type Session = Record<"authenticated" | "by_proxy", boolean> & {
 };
 type Pausable = { name: string; paused: boolean; paused_by: string | null; pause_reason: string | null };
 type TaskReference = { tenant_id: string; task_id: string; run_id?: string };
-type Result = { outcome: string; run_id?: string; task_id?: string; warning?: string };
+type Result = { outcome: string; first_outcome?: string | null; run_id?: string; task_id?: string; warning?: string };
 type BulkResult = Page<TaskReference> & { matched: number; applied: number; refused: number };
 
 interface Queue extends TaskReference, Record<"kind" | "name" | "waits_for" | "since", string> {
@@ -248,7 +248,7 @@ type PreviewItem = Record<"name" | "kind" | "note", string> & { operation_id?: s
 type Decidable = Pick<PreviewItem, "name" | "kind" | "undoable">;
 type BulkRun = TaskReference & { followed_by?: string; next_follower?: string; undos?: number; refusal?: string; after_cut?: Decidable[] };
 type RetryPreview = Record<"reused" | "repeated", PreviewItem[]> &
-  Record<"refusal" | "warning" | "resumes", string | null> & { replays: boolean; signals: { signal: string }[] };
+  Record<"refusal" | "warning" | "resumes", string | null> & { replays: boolean; unsettled: string[]; signals: { signal: string }[] };
 
 interface Task extends TaskReference {
   active_run_id: string;

@@ -3,6 +3,7 @@ import { getExact, path, post, withQuery } from "../api.js";
 import { badge, code, empty, json, link, small, table, taskUrl, time } from "../components.js";
 import { h } from "../dom.js";
 import { filterOf } from "../filters.js";
+import { postOnce } from "../once.js";
 
 /** @param {string} name @param {string} tenant @returns {import("../actions.js").Dialog} */
 const deleteDialog = (name, tenant) => ({
@@ -19,8 +20,7 @@ const runDialog = (name, tenant) => ({
   text: "This creates one task. The next regular run does not change.",
   confirm: "Run now",
   async run(values) {
-    /** @type {Required<Result>} */
-    const { task_id } = await post(withQuery(path`/schedules/${name}/run`, { tenant }), values);
+    const { task_id = "" } = await postOnce(withQuery(path`/schedules/${name}/run`, { tenant }), values);
     location.hash = taskUrl({ tenant_id: tenant, task_id });
     return "Created the task.";
   },
@@ -45,13 +45,11 @@ export async function schedulesPage(route) {
     "Last run": ({ last_run_id, last_status, tenant_id }) =>
       last_status ? link(withQuery("#/runs", { search: last_run_id, tenant: tenant_id }), badge(last_status)) : "–",
     "Next run": ({ paused, suspended, next_at }) => !paused && !suspended && time(next_at),
-    Actions: ({ name, tenant_id, paused, declared, suspended }) => [
+    Actions: ({ name, tenant_id, paused, declared, suspended }) => h("div.buttons", {}, [
       action("Run now", () => runDialog(name, tenant_id), { "aria-label": `Run now: schedule ${name}` }),
-      " ",
       pauseAction("schedule", name, paused, tenant_id),
-      " ",
       (!declared || suspended) && action("Delete", () => deleteDialog(name, tenant_id), { "aria-label": `Delete schedule ${name}` }),
-    ],
+    ]),
   });
   return {
     title: "Schedules",
