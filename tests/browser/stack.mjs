@@ -58,8 +58,8 @@ approval = required
 `;
 
 export class Stack {
-  /** `settings` is called once the folder exists, and returns values for --set. */
-  async start(settings = () => [], pods = 2) {
+  /** `settings` is called once the folder exists, and returns values for --set. `broker` is the address of a real Kafka. */
+  async start(settings = () => [], pods = 2, broker = undefined) {
     this.folder = fs.mkdtempSync(join(tmpdir(), "holdfast-browser-"));
     fs.chmodSync(this.folder, 0o755); // under root, PostgreSQL runs as another user
     // The mailer never responds, which makes the outcome of its calls unknown.
@@ -69,13 +69,25 @@ export class Stack {
     this.tools.keepAliveTimeout = 0; // closing an idle connection could race with the next call
     await once(this.tools.listen(0, "127.0.0.1"), "listening");
     fs.writeFileSync(this.path("test.conf"), config(this.tools.address().port));
-    const options = ["--pods", String(pods), "--dir", this.path("stack"), "--config", this.path("test.conf")];
-    options.push(...settings().map((setting) => `--set=${setting}`));
-    this.process = spawn(BINARY, ["up", ...options], { stdio: ["ignore", "ignore", "inherit"] });
+    this.options = ["--pods", String(pods), "--dir", this.path("stack"), "--config", this.path("test.conf")];
+    this.options.push(...settings().map((setting) => `--set=${setting}`), ...(broker ? ["--broker", broker] : []));
+    await this.launch();
+  }
+
+  async launch() {
+    this.process = spawn(BINARY, ["up", ...this.options], { stdio: ["ignore", "ignore", "inherit"] });
     this.exited = once(this.process, "exit");
     await until(() => this.process.exitCode !== null || fs.existsSync(this.path("stack/stack.json")), 180000);
     this.facts = JSON.parse(fs.readFileSync(this.path("stack/stack.json"), "utf8"));
     this.url = new URL(this.facts.console_url).origin;
+  }
+
+  /** Stops every process, and starts them with the same data. The console gets another `url`. */
+  async restart() {
+    this.process.kill();
+    await this.exited;
+    fs.rmSync(this.path("stack/stack.json"), { force: true });
+    await this.launch();
   }
 
   async stop() {
