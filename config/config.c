@@ -23,9 +23,10 @@ const struct setting *config_setting(const struct config *cfg, const char *secti
                                      const char *name)
 {
     const struct config_origin *o = cfg->origins;
-    for (size_t i = o->n; i > 0; i--) {
-        const struct setting *s = &o->settings[i - 1];
-        if (strcmp(s->section, section) == 0 && strcmp(s->name, name) == 0)
+    struct name_index own = name_index_find(o->by_section, section);
+    for (size_t i = own.n; i > 0; i--) {
+        const struct setting *s = &o->settings[own.entries[i - 1].position];
+        if (strcmp(s->name, name) == 0)
             return s;
     }
     return NULL;
@@ -53,12 +54,14 @@ static bool is_known(const struct setting *s)
 
 static void refuse_unknown(struct loading *l)
 {
+    enum { MAX_SUGGESTIONS = 100 }; // each one compares the name with every option
     const struct config_origin *o = l->cfg->origins;
-    for (size_t i = 0; i < o->n; i++) {
+    for (size_t i = 0, unknown = 0; i < o->n; i++) {
         const struct setting *s = &o->settings[i];
         if (is_known(s) || config_check_retired_defaults(l, s))
             continue;
-        const char *near = config_nearest(l, s->section, s->name);
+        const char *near =
+            unknown++ < MAX_SUGGESTIONS ? config_nearest(l, s->section, s->name) : NULL;
         config_error(l, s->origin, "there is no option %s.%s%s%s%s", s->section, s->name,
                      near ? "; did you mean " : "", near ? near : "", near ? "?" : "");
     }
@@ -111,6 +114,8 @@ static struct loading begin_loading(const char *const *environment, struct text 
 
 static bool finish_loading(struct loading *l, size_t before)
 {
+    struct config_origin *o = l->cfg->origins;
+    o->by_section = NAME_INDEX_OF(o->settings, o->n, section, l->arena);
     refuse_unknown(l);
     apply_options(l);
     l->cfg->postgres.dsn_file = config_secret_file(l->cfg, "postgres", "dsn");
@@ -154,7 +159,7 @@ struct config *config_extend(const struct config *cfg,
     struct loading l = begin_loading(environment, ret_errors);
     l.workers_known = complete;
     l.declarations = declarations;
-    l.n_declarations = n;
+    l.declared_sections = NAME_INDEX_OF(declarations, n, section, l.arena);
     for (size_t i = 0; i < n; i++)
         config_add_setting(&l, declarations[i].section, declarations[i].name, declarations[i].value,
                            arena_printf(l.arena, "worker %s", declarations[i].worker));

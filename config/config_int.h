@@ -3,6 +3,7 @@
 #define HOLDFAST_CONFIG_CONFIG_INT_H
 
 #include "base/arena.h"
+#include "base/name_index.h"
 #include "config/config.h"
 
 enum option_kind { KIND_TEXT, KIND_INT, KIND_BOOL, KIND_CHOICE, KIND_STATUSES };
@@ -54,6 +55,7 @@ struct config_origin {
     struct setting *settings;
     size_t n;
     size_t cap;
+    struct name_index by_section; // of settings, once all are read
     struct text warnings; /* one per line */
 };
 
@@ -65,7 +67,7 @@ struct loading {
     const char *const *environment;
     bool workers_known; /* config_extend(): the declarations are complete */
     const struct config_declaration *declarations;
-    size_t n_declarations;
+    struct name_index declared_sections;
 };
 
 void config_error(struct loading *l, const char *origin, const char *format, ...) PRINTF_LIKE(3, 4);

@@ -137,7 +137,7 @@ static const char document_head[] =
     "\n"
     "Quotes remain part of `header.*`, `group`, `token` and password values, and of a `command` such as `\"$HOME/my app\"`.\n"
     "If a whole `command` is the path of a program when it starts, it is not split at spaces. Otherwise `/bin/sh` interprets it.\n"
-    "`${VAR}` is not expanded, except by the shell in a `command`. The file is UTF-8, with at most 1 MiB and 10,000 settings.\n"
+    "`${VAR}` is not expanded, except by the shell in a `command`. The file is UTF-8, with at most 8 MiB and 100,000 settings.\n"
     "\n"
     "`holdfast config check` and a starting pod (log event `config.warning`) warn about likely mistakes: an indented\n"
     "`name = value`, ` ;` cutting a command, ` #` or quotes that remain in a value, and `${VAR}`.\n"

@@ -2,16 +2,19 @@
 // meaning is probably not what the author intended, the reader adds a warning.
 #include <ctype.h>
 #include <errno.h>
+#include <search.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/memory.h"
 #include "config/config_int.h"
 
 enum {
-    MAX_FILE_BYTES = 1024 * 1024,
+    MAX_FILE_BYTES = 8 * 1024 * 1024,
     MAX_SECTION_BYTES = 64,
     MAX_NAME_BYTES = 200,
-    MAX_SETTINGS = 10000,
+    MAX_SETTINGS = 100000,
     MAX_ERRORS = 50,
 };
 
@@ -24,6 +27,7 @@ struct reader {
     int line;
     int errors;
     const char *section;
+    void *seen; // a tsearch() tree of the settings so far
 
     // The current setting; indented lines may still continue it.
     const char *name; // NULL: none
@@ -130,6 +134,21 @@ static const char *final_value(struct reader *r)
     return value;
 }
 
+static int compare_texts(const void *left, const void *right)
+{
+    return strcmp(left, right);
+}
+
+// False if the file has had the current setting before.
+static bool note_setting(struct reader *r)
+{
+    const char *key = arena_printf(r->l->arena, "[%s]%s", r->section, r->name);
+    if (tfind(key, &r->seen, compare_texts) != NULL)
+        return false;
+    CHECK(tsearch(memory_copy_text(key), &r->seen, compare_texts) != NULL);
+    return true;
+}
+
 static void finish_setting(struct reader *r)
 {
     if (r->name == NULL)
@@ -137,7 +156,7 @@ static void finish_setting(struct reader *r)
     if (r->section[0] == '\0') {
         config_error(r->l, r->origin, "\"%s\" must follow a [section] header", r->name);
         r->errors++;
-    } else if (config_setting(r->l->cfg, r->section, r->name) != NULL) {
+    } else if (!note_setting(r)) {
         config_error(r->l, r->origin, "%s.%s is set a second time in this file", r->section,
                      r->name);
         r->errors++;
@@ -230,7 +249,7 @@ bool config_read_file(struct loading *l, const char *path)
     char *text = config_read_text(l->arena, path, MAX_FILE_BYTES);
     if (text == NULL) {
         config_error(l, path, "%s",
-                     errno == EFBIG    ? "the file is larger than 1 MiB"
+                     errno == EFBIG    ? "the file is larger than 8 MiB"
                      : errno == EINVAL ? "the file contains NUL bytes, as UTF-16 does; save it as "
                                          "UTF-8"
                                        : strerror(errno));
@@ -246,6 +265,7 @@ bool config_read_file(struct loading *l, const char *path)
     }
     finish_setting(&r);
     text_free(&r.value);
+    tdestroy(r.seen, free);
     if (l->cfg->origins->n > MAX_SETTINGS) {
         config_error(l, path, "the file has more than %d settings", MAX_SETTINGS);
         return false;

@@ -18,9 +18,9 @@ bool config_has_flow_control(const struct config_handler *h)
 
 static bool worker_declares(const struct loading *l, const char *section, const char *option)
 {
-    for (size_t i = 0; i < l->n_declarations; i++)
-        if (strcmp(l->declarations[i].section, section) == 0 &&
-            strcmp(l->declarations[i].name, option) == 0)
+    struct name_index declared = name_index_find(l->declared_sections, section);
+    for (size_t i = 0; i < declared.n; i++)
+        if (strcmp(l->declarations[declared.entries[i].position].name, option) == 0)
             return true;
     return false;
 }

@@ -7,9 +7,9 @@ const char *config_place(const struct config *cfg, const char *section, const ch
 {
     const struct config_origin *o = cfg->origins;
     const struct setting *s = config_setting(cfg, section, option);
-    for (size_t i = 0; s == NULL && i < o->n; i++)
-        if (strcmp(o->settings[i].section, section) == 0)
-            s = &o->settings[i];
+    struct name_index own = name_index_find(o->by_section, section);
+    if (s == NULL && own.n > 0)
+        s = &o->settings[own.entries[0].position];
     return s == NULL ? "configuration" : s->origin;
 }
 

@@ -25,10 +25,7 @@ static size_t collect_names(struct loading *l, const char *kind, const char **re
         if (!config_is_named(o->settings[i].section, kind))
             continue;
         const char *name = o->settings[i].section + strlen(kind) + 1;
-        bool seen = false;
-        for (size_t k = 0; k < n; k++)
-            seen |= strcmp(ret_names[k], name) == 0;
-        if (seen)
+        if (name_index_find(o->by_section, o->settings[i].section).entries[0].position != i)
             continue;
         if (is_good_name(name))
             ret_names[n++] = name;
@@ -77,13 +74,11 @@ static void collect_headers(struct loading *l, struct config_tool *tool)
     static const char prefix[] = "header.";
     const struct config_origin *o = l->cfg->origins;
     const char *section = arena_printf(l->arena, "tool.%s", tool->name);
-    size_t most = 0;
-    for (size_t i = 0; i < o->n; i++)
-        most += strcmp(o->settings[i].section, section) == 0;
-    struct config_header *headers = arena_array(l->arena, most, sizeof(*headers));
-    for (size_t i = 0; i < o->n; i++) {
-        const struct setting *s = &o->settings[i];
-        if (strcmp(s->section, section) != 0 || strncmp(s->name, prefix, strlen(prefix)) != 0 ||
+    struct name_index own = name_index_find(o->by_section, section);
+    struct config_header *headers = arena_array(l->arena, own.n, sizeof(*headers));
+    for (size_t i = 0; i < own.n; i++) {
+        const struct setting *s = &o->settings[own.entries[i].position];
+        if (strncmp(s->name, prefix, strlen(prefix)) != 0 ||
             config_setting(l->cfg, section, s->name) != s)
             continue;
         const char *name = s->name + strlen(prefix);
@@ -226,6 +221,12 @@ void config_apply_named(struct loading *l)
     apply_workers(l, names);
     apply_tools(l, names);
     apply_handlers(l, names);
+    size_t declared = l->cfg->n_tools + l->cfg->n_handlers - 1; // without the built-in handler
+    if (declared > CONFIG_MAX_NAMES)
+        config_error(l, "configuration",
+                     "%zu handlers and tools exceed the limit of %d for one pod; divide them "
+                     "among several pods",
+                     declared, CONFIG_MAX_NAMES);
     apply_keys(l, names);
     config_load_keys(l);
     config_read_masks(l);

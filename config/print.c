@@ -106,10 +106,10 @@ static void print_named(const struct config *cfg, struct text *t, const char *ki
         add_option(t, o, base, origin_of(cfg, section.p, o->name));
     }
     const struct config_origin *all = cfg->origins;
-    for (size_t i = 0; i < all->n; i++) {
-        const struct setting *s = &all->settings[i];
-        if (strcmp(s->section, section.p) == 0 && is_header(s->name) &&
-            config_setting(cfg, s->section, s->name) == s)
+    struct name_index own = name_index_find(all->by_section, section.p);
+    for (size_t i = 0; i < own.n; i++) {
+        const struct setting *s = &all->settings[own.entries[i].position];
+        if (is_header(s->name) && config_setting(cfg, s->section, s->name) == s)
             add_line(t, s->name, span_of(s->value), true, s->origin);
     }
 }

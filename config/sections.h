@@ -406,6 +406,8 @@ enum config_handler_kind {
     HANDLER_WORKER
 };
 enum { CONFIG_MAX_SIGNAL_WINDOW = 100000 };
+// Handlers and tools of one pod or build. The SQL function register() has the limit too.
+enum { CONFIG_MAX_NAMES = 10000 };
 enum config_signals { SIGNALS_NEXT_DECISION, SIGNALS_UNTIL_WAITED };
 enum config_rollback_on {
     ROLLBACK_NEVER,

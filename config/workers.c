@@ -65,10 +65,9 @@ static bool connects(const struct config *cfg, const char *worker)
 static const char *owner(struct loading *l, const char *section, bool is_worker_kind)
 {
     const char *worker = "";
-    for (size_t i = 0; i < l->n_declarations; i++) {
-        const struct config_declaration *d = &l->declarations[i];
-        if (strcmp(d->section, section) != 0)
-            continue;
+    struct name_index declared = name_index_find(l->declared_sections, section);
+    for (size_t i = 0; i < declared.n; i++) {
+        const struct config_declaration *d = &l->declarations[declared.entries[i].position];
         if (worker[0] != '\0' && strcmp(worker, d->worker) != 0)
             config_error(l, section, "workers %s and %s both declare it", worker, d->worker);
         if (strcmp(d->name, "mask") == 0)

@@ -1,14 +1,15 @@
 #include "pool/directory_int.h"
 
+#include <search.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/memory.h"
 #include "pool/pool_int.h"
 #include "schemas/codec/canon.h"
 
 /* Every declaration is kept, because commits point to it. */
-struct entry {
-    struct entry *next;
+struct declared_tool {
     struct span digest;
     struct plan_tool tool;
 };
@@ -16,10 +17,22 @@ struct entry {
 struct directory {
     struct lock lock;
     struct arena *arena;
-    struct entry *entries;
+    void *entries; // a tsearch() tree
     struct plan_tool *current;
     size_t n;
 };
+
+static int by_name_and_digest(const void *left, const void *right)
+{
+    const struct declared_tool *a = left, *b = right;
+    int order = strcmp(a->tool.name.p, b->tool.name.p);
+    return order != 0 ? order : strcmp(a->digest.p, b->digest.p);
+}
+
+// The arena owns the entries.
+static void keep_entry(void *)
+{
+}
 
 struct directory *directory_new(void)
 {
@@ -34,17 +47,19 @@ void directory_free(struct directory *d)
     if (d == NULL)
         return;
     lock_destroy(&d->lock);
+    tdestroy(d->entries, keep_entry);
     arena_free(d->arena);
     free(d->current);
     free(d);
 }
 
-static const struct entry *intern(struct directory *d, const struct fence_known *row,
-                                  struct arena *scratch)
+static const struct declared_tool *intern(struct directory *d, const struct fence_known *row,
+                                          struct arena *scratch)
 {
-    for (const struct entry *e = d->entries; e != NULL; e = e->next)
-        if (span_eq(e->tool.name, row->name) && span_eq(e->digest, row->digest))
-            return e;
+    const struct declared_tool wanted = {.digest = row->digest, .tool.name = row->name};
+    const struct declared_tool *const *known = tfind(&wanted, &d->entries, by_name_and_digest);
+    if (known != NULL)
+        return *known;
     const struct json_value *registered;
     struct json_error error;
     if (!json_parse(row->declaration.text, NULL, scratch, &registered, &error) ||
@@ -55,7 +70,7 @@ static const struct entry *intern(struct directory *d, const struct fence_known 
     for (struct json_iter it = json_iter(registered); json_next(&it);)
         if (!span_eq_text(it.key, "result_schema"))
             json_put(b, declaration, it.key, json_new_copy(b, it.value));
-    struct entry *e = arena_alloc(d->arena, sizeof(*e));
+    struct declared_tool *e = arena_alloc(d->arena, sizeof(*e));
     e->digest = arena_dup(d->arena, row->digest);
     e->tool = (struct plan_tool){
         .name = arena_dup(d->arena, row->name),
@@ -63,8 +78,7 @@ static const struct entry *intern(struct directory *d, const struct fence_known 
         .declaration = arena_dup(d->arena, canon_write(json_seal(b, declaration), scratch)),
         .submission_key = span_eq_text(json_text(json_get(registered, "key_scope")), "submission"),
     };
-    e->next = d->entries;
-    d->entries = e;
+    CHECK(tsearch(e, &d->entries, by_name_and_digest) != NULL);
     return e;
 }
 
@@ -82,7 +96,7 @@ enum outcome directory_refresh(struct directory *d, struct fence *f)
     d->current = memory_resize(d->current, n + 1, sizeof(*d->current));
     d->n = 0;
     for (size_t i = 0; i < n; i++) {
-        const struct entry *e = intern(d, &rows[i], scratch);
+        const struct declared_tool *e = intern(d, &rows[i], scratch);
         if (e != NULL)
             d->current[d->n++] = e->tool;
     }

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "base/name_index.h"
 #include "base/outage.h"
 #include "fence/calls/documents.h"
 #include "pool/builds_int.h"
@@ -28,23 +29,47 @@ static struct json_node *outages(struct json_builder *b, struct arena *arena)
     return failing;
 }
 
-/* One handler of each name, from the newest live build that has it. */
-static struct config served_handlers(struct pool *p, struct arena *arena)
+struct build_handler {
+    const char *name;
+    const struct config_handler *config;
+};
+
+// The handlers of all builds, those of the newest first.
+struct all_handlers {
+    const struct build_handler *v;
+    struct name_index by_name;
+};
+
+static struct all_handlers all_handlers(struct pool *p, struct arena *arena)
 {
     const struct lease_group *newest = capacity_groups(p->capacity);
     size_t n = 0;
     for (const struct lease_group *g = newest; g != NULL; g = g->next)
         n += g->cfg->n_handlers;
+    struct build_handler *v = arena_array(arena, n + 1, sizeof(*v));
+    n = 0;
+    for (const struct lease_group *g = newest; g != NULL; g = g->next)
+        for (size_t i = 0; i < g->cfg->n_handlers; i++)
+            v[n++] = (struct build_handler){g->cfg->handlers[i].name, &g->cfg->handlers[i]};
+    return (struct all_handlers){v, NAME_INDEX_OF(v, n, name, arena)};
+}
+
+/* One handler of each name, from the newest live build that has it. */
+static struct config served_handlers(struct pool *p, struct all_handlers all, struct arena *arena)
+{
     struct config served = *p->cfg;
-    struct config_handler *handlers = arena_array(arena, n, sizeof(*handlers));
+    struct config_handler *handlers = arena_array(arena, all.by_name.n, sizeof(*handlers));
+    bool *taken = arena_array(arena, all.by_name.n + 1, sizeof(*taken));
     served.handlers = handlers;
     served.n_handlers = 0;
     int64_t unused = 0;
-    for (const struct lease_group *g = newest; g != NULL; g = g->next)
-        for (size_t i = 0; i < g->cfg->n_handlers; i++)
-            if (capacity_count(p->capacity, &g->cfg->handlers[i], &unused, &unused) &&
-                config_handler(&served, g->cfg->handlers[i].name) == NULL)
-                handlers[served.n_handlers++] = g->cfg->handlers[i];
+    for (size_t i = 0; i < all.by_name.n; i++) {
+        size_t first = name_index_find(all.by_name, all.v[i].name).entries[0].position;
+        if (!taken[first] && capacity_count(p->capacity, all.v[i].config, &unused, &unused)) {
+            taken[first] = true;
+            handlers[served.n_handlers++] = *all.v[i].config;
+        }
+    }
     return served;
 }
 
@@ -62,17 +87,17 @@ static void forget_former_handlers(const struct config *served, struct report_ti
     metric_forget(METRIC_HANDLER_RUNNING);
 }
 
-static struct json_node *count_slots(struct pool *p, const struct config *served,
-                                     struct json_builder *b)
+static struct json_node *count_slots(struct pool *p, struct all_handlers all,
+                                     const struct config *served, struct json_builder *b)
 {
     struct json_node *by_name = json_new_object(b);
-    const struct lease_group *newest = capacity_groups(p->capacity);
     for (size_t i = 0; i < served->n_handlers; i++) {
         const char *name = served->handlers[i].name;
         int64_t slots = 0, runs = 0;
-        for (const struct lease_group *g = newest; g != NULL; g = g->next)
-            if (config_handler(g->cfg, name) != NULL)
-                (void)capacity_count(p->capacity, config_handler(g->cfg, name), &slots, &runs);
+        struct name_index builds = name_index_find(all.by_name, name);
+        for (size_t k = 0; k < builds.n; k++)
+            (void)capacity_count(p->capacity, all.v[builds.entries[k].position].config, &slots,
+                                 &runs);
         json_put_integer(b, by_name, name, slots);
         metric_set(METRIC_HANDLER_SLOTS, LABELS(name), (double)slots);
         metric_set(METRIC_HANDLER_RUNNING, LABELS(name), (double)runs);
@@ -80,14 +105,14 @@ static struct json_node *count_slots(struct pool *p, const struct config *served
     return by_name;
 }
 
+// Of several builds with one tool, the last counts, because jsonb keeps the last of equal keys.
 static struct json_node *tool_slots(struct pool *p, struct json_builder *b)
 {
     struct json_node *by_name = json_new_object(b);
     for (const struct lease_group *g = capacity_groups(p->capacity); g != NULL; g = g->next)
         for (size_t i = 0; i < g->cfg->n_tools; i++)
             if (g->build == NULL || g->build->state == BUILD_LIVE)
-                json_set(b, by_name, span_of(g->cfg->tools[i].name),
-                         json_new_integer(b, g->cfg->tools[i].max_in_flight));
+                json_put_integer(b, by_name, g->cfg->tools[i].name, g->cfg->tools[i].max_in_flight);
     return by_name;
 }
 
@@ -168,10 +193,11 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
 
     struct json_builder *b = json_builder_new(arena);
     struct json_node *report = json_new_object(b);
-    const struct config served = served_handlers(p, arena);
+    const struct all_handlers all = all_handlers(p, arena);
+    const struct config served = served_handlers(p, all, arena);
     forget_former_handlers(&served, timer);
     json_put_node(b, report, "slots",
-                  p->cfg->pool.enabled && !stopping ? count_slots(p, &served, b)
+                  p->cfg->pool.enabled && !stopping ? count_slots(p, all, &served, b)
                                                     : json_new_object(b));
     if (p->cfg->pool.enabled && !stopping)
         add_handler_builds(p, b, report);

@@ -117,8 +117,12 @@ static void limits(void **state)
 {
     (void)state;
     struct text file CLEANUP(text_free) = TEXT_EMPTY;
-    text_addf(&file, "%02000000d", 0);
-    assert_refused(text_span(&file), "larger than 1 MiB");
+    text_addf(&file, "%09000000d", 0);
+    assert_refused(text_span(&file), "larger than 8 MiB");
+    text_reset(&file);
+    for (int i = 0; i <= CONFIG_MAX_NAMES; i++)
+        text_addf(&file, "[handler.h%d]\nkind = command\ncommand = true\n", i);
+    assert_refused(text_span(&file), "10001 handlers and tools exceed the limit of 10000");
     text_reset(&file);
     for (int i = 0; i < 100000; i++)
         text_add_str(&file, "x\n");

@@ -35,3 +35,13 @@ def test_a_failed_registration_loses_no_hook(new_site, tmp_path):
         site.await_run(f"failure:{run.run_id}", "succeeded")
         assert "handlers are not registered" in readiness
         site.assert_clean_exit()
+
+
+def test_a_pod_serves_as_many_handlers_as_the_limit_allows(new_site, tmp_path):
+    sections = "".join(f"[handler.h{n}]\nkind = command\ncommand = true\n" for n in range(10_000))
+    with new_site(tmp_path) as site:
+        site.db.submit(task="t", handler="h9999")
+        site.start_pod("[ingest]\nenabled = false\n" + sections)
+        site.await_run("t", "succeeded", timeout=180)
+        assert "db_bug" not in site.logs()
+        site.assert_clean_exit()

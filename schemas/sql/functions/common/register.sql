@@ -20,12 +20,13 @@ SET lock_timeout = '2s'
 SET plan_cache_mode = force_generic_plan
 AS $$
 DECLARE
+    v_max_names constant integer := 10001; -- CONFIG_MAX_NAMES, and the built-in handler
     v_before text[];
     v_max    integer;
     t        timestamptz;
 BEGIN
-    PERFORM @schema@.batch_check('register', ARRAY[cardinality(p_kind), cardinality(p_names), cardinality(p_digests),
-                                                   cardinality(p_declarations)]);
+    PERFORM @schema@.batch_size('register', ARRAY[cardinality(p_kind), cardinality(p_names), cardinality(p_digests),
+                                                  cardinality(p_declarations)], v_max_names);
     IF EXISTS (SELECT FROM unnest(p_kind, p_names, p_digests) i (kind, name, digest)
                 WHERE coalesce(i.kind, '') NOT IN ('handler', 'tool') OR coalesce(i.name, '') = ''
                    OR coalesce(i.digest, '') = '') OR coalesce(p_pod, '') = '' THEN
