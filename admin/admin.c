@@ -101,6 +101,16 @@ static bool db_succeeded(struct admin *a, enum outcome outcome)
     return outcome == OUTCOME_OK;
 }
 
+static void report_timeout(struct admin *a, const struct db_call *call, enum outcome outcome)
+{
+    bool by_server = db_error(a->db)->sqlstate[0] != '\0';
+    admin_fail(a, outcome,
+               by_server ? "narrow the request, or raise the login's statement_timeout"
+                         : "narrow the request, or raise postgres.call_timeout_ms; if small "
+                           "requests time out too, run holdfast doctor",
+               "PostgreSQL: the statement %s timed out, and changed nothing", call->name);
+}
+
 bool admin_is_connected(struct admin *a)
 {
     if (a->db != NULL)
@@ -132,6 +142,10 @@ bool admin_call(struct admin *a, const struct db_call *call, const void *scalars
         db_call(a->db, call, scalars, groups, arena, ret_rows, ret_n != NULL ? ret_n : &n);
     if (seal != NULL && outcome == OUTCOME_OK)
         reasons_open(seal, call, ret_rows, ret_n != NULL ? *ret_n : n, arena);
+    if (outcome_class(outcome) == CLASS_RETRY && db_error(a->db)->timed_out) {
+        report_timeout(a, call, outcome);
+        return false;
+    }
     return db_succeeded(a, outcome == OUTCOME_OK && n != 1 ? OUTCOME_DB_DRIFT : outcome);
 }
 

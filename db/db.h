@@ -168,6 +168,7 @@ struct db_error {
     const char *where; /* the table, column, constraint or type, and the innermost function; "" when
                           unknown */
     const char *fix;   /* constant advice for an operator; NULL unless the cause is certain */
+    bool timed_out;    // the statement exceeded call_timeout_ms or the server's statement_timeout
 };
 const struct db_error *db_error(const struct db *db);
 

@@ -57,7 +57,7 @@ struct db *db_new(const struct db_options *options)
     db->options.schema = memory_copy_text(options->schema);
     db->options.iface = memory_copy_text(options->iface);
     db->options.name = memory_copy_text(options->name ? options->name : "holdfast");
-    db->error = (struct db_error){"", "", "", NULL};
+    db->error = (struct db_error){.message = "", .where = ""};
     db->deadline_us = CLOCK_FOREVER;
     return db;
 }
@@ -254,12 +254,14 @@ static const char identity_sql[] =
     "select r.in_recovery, current_setting('transaction_read_only') = 'on', s.system_identifier,"
     " case when r.in_recovery then 0"
     " else ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint end,"
-    " current_setting('transaction_isolation'), pg_backend_pid()"
+    " current_setting('transaction_isolation'), pg_backend_pid(),"
+    " current_setting('client_connection_check_interval')"
     " from pg_control_system() s, (select pg_is_in_recovery() as in_recovery) r";
 
 static const char identity_without_timeline_sql[] =
     "select pg_is_in_recovery(), current_setting('transaction_read_only') = 'on',"
-    " s.system_identifier, 0, current_setting('transaction_isolation'), pg_backend_pid()"
+    " s.system_identifier, 0, current_setting('transaction_isolation'), pg_backend_pid(),"
+    " current_setting('client_connection_check_interval')"
     " from pg_control_system() s";
 
 enum outcome db_query(struct db *db, const char *sql, PGresult **ret)
@@ -318,6 +320,18 @@ static enum outcome use_read_committed(struct db *db, const char *isolation)
         db, "select set_config('default_transaction_isolation', 'read committed', false)", &result);
 }
 
+// Without this, a statement goes on after its client has given up and closed the connection. Some
+// platforms refuse the setting. Through a pooler, it would end up with other clients.
+static enum outcome watch_client(struct db *db, const char *interval)
+{
+    if (strcmp(interval, "0") != 0 || db->options.pooler || db->identity.pooled)
+        return OUTCOME_OK;
+    PGresult *result CLEANUP(db_result_clear) = NULL;
+    enum outcome o =
+        db_query(db, "select set_config('client_connection_check_interval', '2s', false)", &result);
+    return o == OUTCOME_DB_DOWN ? o : OUTCOME_OK;
+}
+
 static enum outcome read_identity(struct db *db)
 {
     PGresult *result CLEANUP(db_result_clear) = NULL;
@@ -342,8 +356,9 @@ static enum outcome read_identity(struct db *db)
         .pid = PQbackendPID(db->conn),
         .pooled = strtol(PQgetvalue(result, 0, 5), NULL, 10) != PQbackendPID(db->conn),
     };
-    if (db->options.any_server)
-        return OUTCOME_OK;
+    o = watch_client(db, PQgetvalue(result, 0, 6));
+    if (o != OUTCOME_OK || db->options.any_server)
+        return o;
     if (db->identity.in_recovery)
         return db_fail(db, OUTCOME_NOT_PRIMARY,
                        "the server is in recovery: a standby, not the primary");

@@ -45,6 +45,7 @@ enum outcome db_fail(struct db *db, enum outcome o, const char *format, ...)
     db->error.message = keep(&db->error_texts[0], message.p);
     db->error.where = "";
     db->error.fix = NULL;
+    db->error.timed_out = false;
     return o;
 }
 
@@ -151,6 +152,7 @@ enum outcome db_fail_result(struct db *db, const PGresult *result, bool is_read)
     db->error.message = keep(&db->error_texts[0], message_of(result, code));
     db->error.where = keep_where(&db->error_texts[1], result);
     db->error.fix = NULL;
+    db->error.timed_out = strcmp(code, "57014") == 0;
     if (strcmp(code, "53100") == 0)
         outage_note(OUTAGE_DISK, db->error.message);
     return classify(result, code, is_read);
@@ -206,6 +208,7 @@ static enum outcome wait_ready(struct db *db, int64_t *deadline_us, bool is_read
         }
         o = lose(db, is_read,
                  ready == 0 ? "the statement timed out; the connection was closed" : "poll failed");
+        db->error.timed_out = ready == 0;
         break;
     }
     if (counted)
