@@ -33,7 +33,7 @@ struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, c
 
 enum bulk_action { BULK_CANCEL, BULK_RETRY, BULK_SKIP };
 // Cancels, retries or skips one page of runs. `request` has filter, and optionally dry_run, limit,
-// cursor, resume and fresh. Each run is a transaction of its own.
+// cursor, resume and fresh. After an error, some of its runs may have been changed.
 struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk_action action,
                               const struct json_value *request);
 

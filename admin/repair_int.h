@@ -17,6 +17,7 @@ struct admin_reply admin_act(struct admin *a, const struct db_call *call,
 // The type is rollback, or cancel to end an active run first. Also reads dry_run.
 struct admin_reply admin_rollback(struct admin *a, const struct json_value *request);
 // What a retry would reuse and repeat. An unknown step in `from` is the error OUTCOME_INVALID.
+// Only a request with dry_run gets a "refusal".
 struct admin_reply admin_retry_preview(struct admin *a, const struct json_value *request);
 // Only its "warning", "refusal", "decisions" and "after_cut". The journal is freed, because a bulk
 // retry reads many.

@@ -1,49 +1,21 @@
 // Cancel, retry and signal. Records pass through the decoder of the tasks topic.
-#include "admin/repair_int.h"
+#include "admin/runs/control_int.h"
+
 #include "fence/calls/keyed_events.h"
 #include "fence/calls/keys.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/message.h"
 #include "schemas/messages/upload.h"
 
-struct answer {
-    enum outcome outcome;
-    struct span first_outcome;
-    struct uuid run_id;
-    struct span status;
-    struct db_texts operations;
-    const char *operations_are; // the member's name and the sentence's beginning
-    struct span warning;
-};
-
 static enum outcome cancel(struct fence *lane, const struct message *m, struct arena *arena,
-                           struct answer *ret)
+                           struct control_answer *ret)
 {
     struct fence_cancel_item item = fence_cancel_item_of(m);
     struct fence_cancel_result *r;
     enum outcome outcome = fence_cancel(lane, &item, 1, arena, &r);
     if (outcome == OUTCOME_OK)
-        *ret = (struct answer){r->outcome,  r->first_outcome, r->run_id, r->status,
-                               r->detached, "detached",       SPAN_NULL};
-    return outcome;
-}
-
-static enum outcome retry(struct fence *lane, const struct message *m, struct span from,
-                          struct span followed_by, struct span decisions, struct arena *arena,
-                          struct answer *ret)
-{
-    struct fence_retry_item item = fence_retry_item_of(m, UUID_NIL);
-    item.from = from;
-    item.decisions.text = decisions;
-    item.followed_by.is_null = !uuid_parse(followed_by, &item.followed_by.v);
-    if (!span_is_null(from)) // the same request ID with another step is a conflict
-        item.of.digest = digest_span(
-            span_of(arena_printf(arena, "%.*s %s", SPAN_ARG(item.of.digest), from.p)), arena);
-    struct fence_retry_result *r;
-    enum outcome outcome = fence_retry(lane, &item, 1, arena, &r);
-    if (outcome == OUTCOME_OK)
-        *ret = (struct answer){r->outcome,   r->first_outcome, r->run_id, SPAN_NULL,
-                               r->unsettled, "unsettled",      r->warning};
+        *ret = (struct control_answer){r->outcome,  r->first_outcome, r->run_id, r->status,
+                                       r->detached, "detached",       SPAN_NULL};
     return outcome;
 }
 
@@ -60,7 +32,7 @@ static struct fence_submit_item start_of(const struct message *m)
 }
 
 static enum outcome signal_run(struct fence *lane, const struct message *m, struct arena *arena,
-                               struct answer *ret)
+                               struct control_answer *ret)
 {
     struct fence_signal_item item = fence_signal_item_of(m);
     struct fence_signal_result *r;
@@ -70,14 +42,14 @@ static enum outcome signal_run(struct fence *lane, const struct message *m, stru
                                     &r)
             : fence_signal(lane, &item, 1, arena, &r);
     if (outcome == OUTCOME_OK)
-        *ret = (struct answer){.outcome = r->outcome,
-                               .first_outcome = r->first_outcome,
-                               .run_id = r->run_id,
-                               .operations_are = "operations"};
+        *ret = (struct control_answer){.outcome = r->outcome,
+                                       .first_outcome = r->first_outcome,
+                                       .run_id = r->run_id,
+                                       .operations_are = "operations"};
     return outcome;
 }
 
-static struct admin_reply reply_of(const struct answer *a, struct arena *arena)
+struct admin_reply control_reply(const struct control_answer *a, struct arena *arena)
 {
     char run[UUID_TEXT_SIZE];
     uuid_format(a->run_id, run);
@@ -126,34 +98,53 @@ static struct span as_record(const struct json_value *request, struct arena *are
     return json_build(b, record);
 }
 
+bool control_decode(struct admin *a, const struct json_value *request, const char *via,
+                    const char *by, struct message *ret)
+{
+    char position[UUID_TEXT_SIZE]; // identifies a record that has no request or signal ID
+    uuid_format(uuid_v7(), position);
+    struct raw_record raw = {.cluster = span_of(via),
+                             .topic = arena_dup(a->arena, span_of(position)),
+                             .value = as_record(request, a->arena)};
+    struct reject reject;
+    const struct message_limits limits = {.max_bytes = UPLOAD_MAX_BYTES};
+    if (!message_decode(&raw, &limits, a->arena, ret, &reject)) {
+        admin_fail(a, OUTCOME_INVALID, NULL, "%.*s", SPAN_ARG(reject.detail));
+        return false;
+    }
+    if (ret->type == MESSAGE_SUBMIT) {
+        admin_fail(a, OUTCOME_INVALID, NULL, "type must be cancel, retry or signal");
+        return false;
+    }
+    ret->source = span_of(arena_printf(a->arena, "%s:%s", via, by));
+    return true;
+}
+
+enum outcome control_connect(struct admin *a, const char *via)
+{
+    if (a->lane == NULL)
+        CHECK(fence_open(a->cfg, via, 0, &a->lane) == OUTCOME_OK);
+    return fence_connect(a->lane, a->cfg->postgres.connect_timeout_ms * 1000);
+}
+
+struct admin_reply control_failure(struct admin *a, enum outcome outcome)
+{
+    const char *fix =
+        outcome_class(outcome) == CLASS_UNKNOWN
+            ? "check with holdfast show; repeating the command with the same --request-id is safe"
+            : "holdfast doctor";
+    return admin_fail(a, outcome, fix, "PostgreSQL: %s: %s", outcome_sentence(outcome),
+                      fence_error(a->lane));
+}
+
 static struct admin_reply apply_record(struct admin *a, const struct json_value *request,
                                        const char *via, const char *by)
 {
-    struct span record = as_record(request, a->arena), from = value_text(request, "from");
-    struct admin_reply preview = {0};
-    if (span_eq_text(value_text(request, "type"), "retry"))
-        preview = admin_retry_summary(a, request);
-    if (preview.error != NULL && (!span_is_null(from) || retry_has_decisions(request)))
-        return preview;
-    a->failure = (struct admin_reply){0}; // a plain retry needs no encryption keys
-    struct span warning = value_text(preview.value, "warning");
-    struct span decisions = value_text(preview.value, "decisions");
-    char position[UUID_TEXT_SIZE]; // identifies a record that has no request or signal ID
-    uuid_format(uuid_v7(), position);
-    struct raw_record raw = {.cluster = span_of(via), .topic = span_of(position), .value = record};
     struct message m;
-    struct reject reject;
-    const struct message_limits limits = {.max_bytes = UPLOAD_MAX_BYTES};
-    if (!message_decode(&raw, &limits, a->arena, &m, &reject))
-        return admin_fail(a, OUTCOME_INVALID, NULL, "%.*s", SPAN_ARG(reject.detail));
-    if (m.type == MESSAGE_SUBMIT)
-        return admin_fail(a, OUTCOME_INVALID, NULL, "type must be cancel, retry or signal");
-    m.source = span_of(arena_printf(a->arena, "%s:%s", via, by));
-    if (a->lane == NULL)
-        CHECK(fence_open(a->cfg, via, 0, &a->lane) == OUTCOME_OK);
-    struct span later = value_text(request, "followed_by");
-    struct answer answer;
-    enum outcome outcome = fence_connect(a->lane, a->cfg->postgres.connect_timeout_ms * 1000);
+    if (!control_decode(a, request, via, by, &m))
+        return a->failure;
+    struct control_answer answer;
+    enum outcome outcome = control_connect(a, via);
     if (outcome == OUTCOME_OK && m.type == MESSAGE_SIGNAL_OR_START)
         outcome = check_handler(a, m.handler);
     if (outcome == OUTCOME_INVALID)
@@ -161,26 +152,8 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
                           SPAN_ARG(m.handler));
     if (outcome == OUTCOME_OK)
         outcome = m.type == MESSAGE_CANCEL ? cancel(a->lane, &m, a->arena, &answer)
-                  : m.type == MESSAGE_RETRY
-                      ? retry(a->lane, &m, from, later, decisions, a->arena, &answer)
-                      : signal_run(a->lane, &m, a->arena, &answer);
-    if (outcome == OUTCOME_OK && m.type == MESSAGE_RETRY && answer.outcome == OUTCOME_TASK_ACTIVE &&
-        !retry_replaces_run(request)) {
-        struct admin_reply now = admin_retry_now(a, request, false);
-        if (now.error != NULL)
-            return now;
-        answer.outcome = now.outcome == OUTCOME_RESUMED ? now.outcome : answer.outcome;
-    }
-    if (outcome == OUTCOME_OK && answer.outcome == OUTCOME_CREATED && warning.n > 0)
-        answer.warning = warning;
-    if (outcome == OUTCOME_OK)
-        return reply_of(&answer, a->arena);
-    const char *fix =
-        outcome_class(outcome) == CLASS_UNKNOWN
-            ? "check with holdfast show; repeating the command with the same --request-id is safe"
-            : "holdfast doctor";
-    return admin_fail(a, outcome, fix, "PostgreSQL: %s: %s", outcome_sentence(outcome),
-                      fence_error(a->lane));
+                                           : signal_run(a->lane, &m, a->arena, &answer);
+    return outcome == OUTCOME_OK ? control_reply(&answer, a->arena) : control_failure(a, outcome);
 }
 
 static struct admin_reply preview(struct admin *a, struct span type,
@@ -200,8 +173,9 @@ static struct admin_reply apply(struct admin *a, struct span type, const struct 
 {
     if (span_eq_text(type, "skip"))
         return admin_act(a, &request_skip, admin_run_query(a, request));
-    if (span_eq_text(type, "retry") && json_bool(json_get(request, "split")))
-        return admin_split(a, request);
+    if (span_eq_text(type, "retry"))
+        return json_bool(json_get(request, "split")) ? admin_split(a, request)
+                                                     : admin_retry_all(a, &request, 1, via, by)[0];
     if (!span_eq_text(type, "cancel"))
         return apply_record(a, request, via, by);
     return admin_with_undos(

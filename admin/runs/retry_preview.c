@@ -328,6 +328,8 @@ static struct span refusal_of(const struct json_value *facts)
 static struct admin_reply read_facts(struct admin *a, const struct json_value *request,
                                      const struct json_value *decisions)
 {
+    if (!json_bool(json_get(request, "dry_run"))) // the retry itself finds any refusal
+        return admin_query(a, &query_retry_facts, admin_run_query(a, request));
     const struct json_value *options =
         value_with(a->arena, value_with(a->arena, request, "reason", NULL), "decisions", decisions);
     return admin_query(a, &query_retry_facts,
@@ -365,7 +367,8 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     const struct json_value *signals = retry_signals(a, facts, request);
     if (signals == NULL)
         return a->failure;
-    if (json_count(signals) > 0) // an open decision may refuse the retry
+    // An open decision may refuse the retry.
+    if (json_count(signals) > 0 && json_bool(json_get(request, "dry_run")))
         found = read_facts(a, request, signals);
     if (found.error != NULL)
         return found;

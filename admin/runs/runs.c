@@ -1,7 +1,7 @@
 // Lists runs by filter, and retries, cancels or skips them in bulk.
 #include "admin/runs/failures_int.h"
 
-#include "admin/repair_int.h"
+#include "admin/runs/control_int.h"
 #include "base/clock.h"
 #include "schemas/codec/canon.h"
 
@@ -269,17 +269,19 @@ static const struct json_value *record_for(struct admin *a, struct admin_actor w
     return json_seal(b, record);
 }
 
-static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who,
-                                       enum bulk_action action, const struct json_value *request,
-                                       const struct json_value *run)
+// Whether the request starts a new run, and so can share a transaction with others.
+static bool starts_run(enum bulk_action action, const struct json_value *request,
+                       const struct json_value *run)
+{
+    return action == BULK_RETRY && !json_bool(json_get(request, "split")) &&
+           (!is_unfinished(value_text(run, "status")) || retry_replaces_run(request));
+}
+
+// Turns a refusal of one run into an item of the reply.
+static struct admin_reply as_item(struct admin *a, const struct json_value *request,
+                                  struct admin_reply reply)
 {
     bool dry_run = json_bool(json_get(request, "dry_run"));
-    bool retries = action == BULK_RETRY && !json_bool(json_get(request, "split"));
-    if (retries && is_unfinished(value_text(run, "status")) && !retry_replaces_run(request))
-        return admin_retry_now(a, request, dry_run);
-    struct admin_reply reply =
-        dry_run && retries ? admin_retry_summary(a, request)
-                           : admin_control(a, json_write(request, a->arena), who.via, who.by);
     struct span detail = value_text(reply.value, "detail");
     if (reply.outcome == OUTCOME_NOT_ALLOWED && detail.n > 0)
         reply.value =
@@ -298,6 +300,47 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who,
                         dry_run ? SPAN_NULL : span_of(outcome_word(reply.outcome))));
 }
 
+static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who,
+                                       enum bulk_action action, const struct json_value *request,
+                                       const struct json_value *run)
+{
+    if (starts_run(action, request, run)) // in a dry run
+        return as_item(a, request, admin_retry_summary(a, request));
+    if (action == BULK_RETRY && !json_bool(json_get(request, "split")))
+        return admin_retry_now(a, request, json_bool(json_get(request, "dry_run")));
+    return as_item(a, request, admin_control(a, json_write(request, a->arena), who.via, who.by));
+}
+
+// Returns a reply for each run. It is empty for a run that was not reached because of an error.
+static struct admin_reply *apply_to_runs(struct admin *a, struct admin_actor who,
+                                         enum bulk_action action, const struct json_value *request,
+                                         const struct json_value *runs)
+{
+    bool dry_run = json_bool(json_get(request, "dry_run"));
+    size_t n = json_count(runs), batched = 0;
+    struct admin_reply *replies = arena_array(a->arena, n + 1, sizeof(*replies));
+    if (dry_run && (action == BULK_SKIP || !json_bool(json_get(request, "preview"))))
+        return replies;
+    const struct json_value **records = arena_array(a->arena, n + 1, sizeof(*records));
+    size_t *positions = arena_array(a->arena, n + 1, sizeof(*positions));
+    struct followers *known = arena_alloc(a->arena, sizeof(*known));
+    for (struct json_iter it = json_iter(runs); json_next(&it);) {
+        const struct json_value *record = record_for(a, who, action, request, it.value, known);
+        if (!dry_run && starts_run(action, record, it.value)) {
+            positions[batched] = it.index;
+            records[batched++] = record;
+            continue;
+        }
+        replies[it.index] = apply_to_run(a, who, action, record, it.value);
+        if (replies[it.index].error != NULL)
+            return replies;
+    }
+    struct admin_reply *retried = admin_retry_all(a, records, batched, who.via, who.by);
+    for (size_t i = 0; i < batched; i++)
+        replies[positions[i]] = as_item(a, records[i], retried[i]);
+    return replies;
+}
+
 struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk_action action,
                               const struct json_value *request)
 {
@@ -308,15 +351,14 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *result = json_new_object(b), *items = json_new_array(b);
     int64_t matched = 0, applied = 0, refusals = 0;
-    struct followers *known = arena_alloc(a->arena, sizeof(*known));
-    for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);
-         matched++) {
-        struct admin_reply reply = {0};
-        if (!dry_run || (action != BULK_SKIP && json_bool(json_get(request, "preview"))))
-            reply = apply_to_run(a, who, action,
-                                 record_for(a, who, action, request, it.value, known), it.value);
-        if (reply.error != NULL)
-            return reply;
+    const struct json_value *runs = json_get(page.value, "items");
+    struct admin_reply *replies = apply_to_runs(a, who, action, request, runs), failure = {0};
+    for (struct json_iter it = json_iter(runs); json_next(&it); matched++) {
+        struct admin_reply reply = replies[it.index];
+        if (reply.error != NULL && failure.error == NULL)
+            failure = reply;
+        if (reply.error != NULL || (!dry_run && reply.value == NULL))
+            continue; // the audit log still counts the runs that were changed
         if (!dry_run) {
             bool done = outcome_class(reply.outcome) == CLASS_DONE;
             applied += done;
@@ -337,6 +379,8 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk
             json_put_copy(b, item, "warning", json_get(reply.value, "warning"));
         json_push(b, items, item);
     }
+    if (failure.error != NULL)
+        return a->failure = failure;
     json_put_bool(b, result, "dry_run", dry_run);
     json_put_integer(b, result, "matched", matched);
     json_put_integer(b, result, "applied", applied);

@@ -102,6 +102,6 @@ SAGAS = (
              "the_retry_of_a_success_is_rolled_back_only_by_an_operator",
              "rollback", " AND NOT @schema@.builds_on_success(ended.run_id)"),
     Mutant("saga_overlap", "compensation", "a retry executes beside the cancelled run",
-           without("stopping", "@schema@.may_execute(l, clock_timestamp())", "false"),
+           without("stopping", "@schema@.may_execute_now(l)", "false"),
            sql("workflow/test_attempts.py::test_a_retry_waits_until_the_cancelled_run_has_stopped")),
 )  # fmt: skip

@@ -111,7 +111,7 @@ def test_a_superseded_retry_is_refused_unless_it_is_allowed(db, purged):
     for fresh in (False, True):
         [refused] = db.retry(task="a0", fresh=fresh)
         assert refused.outcome == "not_allowed" and refused.warning.startswith("superseded")
-    assert retention_calls.call(db, "admin_retry_facts", task="a0")["superseded"] == refused.warning
+    assert retention_calls.call(db, "admin_retry_facts", task="a0", options={})["refusal"]["warning"] == refused.warning
     db.retry(task="a0", allow_superseded=True)
     finish(db, "a0")
 

@@ -17,6 +17,35 @@ BEGIN
     RETURN ARRAY(SELECT DISTINCT jsonb_array_elements_text(p_query -> 'run')::uuid);
 END $$;
 
+-- labelled_candidates: the runs that have the labels of a bulk action, or NULL if fewer runs have its status. Both
+-- indexes are read in growing slices, so the cost follows the smaller set.
+CREATE OR REPLACE FUNCTION @schema@.labelled_candidates(p_query jsonb) RETURNS uuid[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_status text := p_query ->> 'status';
+    v_since  timestamptz := coalesce(p_query ->> 'since', '-infinity');
+    v_until  timestamptz := coalesce(p_query ->> 'until', 'infinity');
+    v_ended  timestamptz := greatest(v_since, (p_query ->> 'ended_since')::timestamptz);
+    v_open   boolean := v_status IN ('pending', 'running', 'unfinished');
+    v_slice  integer := 250;
+    v_ids    uuid[];
+BEGIN
+    LOOP
+        v_ids := ARRAY(SELECT l.run_id
+                         FROM @schema@.labelled_runs(p_query -> 'label', v_since, v_until, 'infinity', NULL, v_slice) l);
+        IF cardinality(v_ids) < v_slice THEN
+            RETURN v_ids;
+        END IF;
+        EXIT WHEN NOT EXISTS (
+            SELECT FROM (SELECT FROM @schema@.run_events e WHERE NOT v_open AND e.kind = v_status AND e.at >= v_ended
+                         UNION ALL SELECT FROM @schema@.ready y WHERE v_open
+                         UNION ALL SELECT FROM @schema@.agent_runs r WHERE v_open AND num_nulls(r.wait_mode) = 0) s
+            OFFSET v_slice);
+        v_slice := 4 * v_slice;
+    END LOOP;
+    RETURN NULL;
+END $$;
+
 -- retry_candidates: as run_candidates() for failed or cancelled runs, but in the order of their first submission.
 -- No index has that order, so each call sorts all such runs. Those of other handlers and tenants are left out here, or
 -- admin_runs would sort them again for each slice that it discards.
@@ -61,12 +90,15 @@ DECLARE
     v_from_n   bigint := @schema@.key_position(v_from.uuid);
 BEGIN
     RETURN QUERY
-    WITH RECURSIVE queued(id) AS (
-        SELECT k.run_id FROM @schema@.keyed_runs k WHERE k.state = 'waiting'
+    WITH RECURSIVE family(root, id) AS (
+        SELECT u.id, u.id FROM unnest(p_ids) AS u(id)
         UNION
-        SELECT f.run_id FROM @schema@.flow_runs f WHERE f.state = 'waiting'
-        UNION
-        SELECT c.parent_run_id FROM queued q JOIN @schema@.child_runs c ON c.run_id = q.id)
+        SELECT m.root, c.run_id FROM family m,
+               LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.parent_run_id = m.id OFFSET 0) c),
+    queued(id) AS (
+        SELECT m.root FROM family m
+         WHERE (SELECT k.state = 'waiting' FROM @schema@.keyed_runs k WHERE k.run_id = m.id)
+            OR (SELECT f.state = 'waiting' FROM @schema@.flow_runs f WHERE f.run_id = m.id))
     SELECT x.at, u.id FROM unnest(p_ids) AS u(id),
            LATERAL (SELECT a.created_at, coalesce((SELECT k.position FROM @schema@.flow_runs k WHERE k.run_id = a.first_run_id),
                                                   (SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = a.first_run_id), 0)
@@ -80,7 +112,7 @@ END $$;
 -- children, and no parent receives the result of a child that is retried alone. A cancelled parent cancels its children, and
 -- cancelling one of them first would wake it. The filters "stopped" and "failing" select children, because they cannot select their parents.
 CREATE OR REPLACE FUNCTION @schema@.left_to_parent(p_run_id uuid, p_query jsonb) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql STABLE @plan_once@ AS $$
 DECLARE
     p @schema@.agent_runs;
 BEGIN

@@ -16,6 +16,7 @@ DECLARE
     v_run       uuid := p_query ->> 'run';
     v_left      bigint := least((p_query ->> 'bytes')::bigint, @schema@.max_history_bytes() * 4 / 3); -- encryption adds a third
     v_rows      jsonb[] := '{}';
+    v_row       jsonb;
     v_truncated boolean := false;
     j           record;
 BEGIN
@@ -30,9 +31,10 @@ BEGIN
         v_left := v_left - @schema@.body_bytes(j.entries);
         v_truncated := cardinality(v_rows) > 0 AND (v_left < 0 OR cardinality(v_rows) >= (p_query ->> 'rows')::integer) IS TRUE;
         EXIT WHEN v_truncated;
-        v_rows := v_rows || (SELECT jsonb_build_object('run_id', x.run_id, 'revision', x.revision, 'at', x.at, 'entries', j.entries,
-                                                       'build', @schema@.run_build(x.run_id, x.at, NULL))
-                             FROM @schema@.run_journal x WHERE x.run_id = j.run_id AND x.revision = j.revision);
+        SELECT jsonb_build_object('run_id', x.run_id, 'revision', x.revision, 'at', x.at, 'entries', j.entries,
+                                  'build', @schema@.run_build(x.run_id, x.at, NULL))
+          INTO v_row FROM @schema@.run_journal x WHERE x.run_id = j.run_id AND x.revision = j.revision;
+        v_rows := v_rows || v_row; -- appends in place, which an expression with a subquery would not
     END LOOP;
     RETURN QUERY SELECT coalesce((
         SELECT jsonb_build_object('handler', r.handler, 'truncated', v_truncated,

@@ -26,6 +26,11 @@ DECLARE
     v_oldest boolean := p_query @> '{"order": "oldest"}';
     v_ids    uuid[];
 BEGIN
+    IF p_query ? 'bulk' AND p_query -> 'label' -> 0 IS NOT NULL AND v_status <> 'succeeded'
+       AND NOT p_query ?| '{run,task,key,parent,failing,stopped,executing}' AND v_run IS NULL THEN
+        v_ids := @schema@.labelled_candidates(p_query);
+        p_query := p_query || jsonb_strip_nulls(jsonb_build_object('run', v_ids));
+    END IF;
     IF p_query ? 'run' AND p_query ->> 'bulk' = 'retry' THEN
         RETURN QUERY SELECT * FROM @schema@.retry_candidates(p_query, p_at, p_id, p_limit);
         RETURN;

@@ -30,12 +30,8 @@ BEGIN
                                    WHEN @schema@.is_erased(r.run_id) THEN 'not_allowed'
                                    WHEN @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN 'not_allowed'
                                    WHEN d.rolling_back OR d.doubt IS NOT NULL THEN 'unsettled_operations' ELSE 'created' END,
-                   'rolling_back', d.rolling_back, 'unsettled', coalesce(d.doubt, '{}'),
-                   'superseded', @schema@.superseded_refusal(r.run_id, false),
-                   'superseded_if_repeated', @schema@.superseded_refusal(r.run_id, true),
+                   'unsettled', coalesce(d.doubt, '{}'),
                    'warning', @schema@.retry_warning(r.run_id), 'signals', @schema@.signal_facts(r.run_id),
-                   'hooked', @schema@.hook_refusal(r.run_id, false), 'hooked_if_resumed', @schema@.hook_refusal(r.run_id, true),
-                   'checkpoint_undone', @schema@.checkpoint_is_undone(r.run_id),
                    'resumes', (SELECT s.run_id FROM @schema@.agent_runs s
                                WHERE s.run_id = @schema@.resume_source(r.run_id) AND s.checkpoint <> '{}'),
                    'calls', (SELECT coalesce(jsonb_agg(jsonb_build_object('name', o.step_id, 'tool_name', o.tool_name,

@@ -125,10 +125,11 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.stood_until(o @schema@.tool_operations) RETURNS timestamptz
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_ids text[];
-    c     @schema@.tool_operations;
+    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id);
+    v_ids   text[];
+    c       @schema@.tool_operations;
 BEGIN
-    SELECT * INTO c FROM @schema@.operations_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id), o.step_id) x
+    SELECT * INTO c FROM @schema@.operations_of_chain(v_chain, o.step_id) x
     WHERE x.status = 'succeeded' AND x.tool_name = o.tool_name AND x.request_digest = o.request_digest
     ORDER BY x.created_at DESC LIMIT 1;
     IF NOT FOUND OR ((c.tool_name <> 'holdfast.task' OR c.declaration ? 'has_undo') AND @schema@.is_standing(c)) THEN

@@ -64,12 +64,13 @@ END $$;
 
 -- build_at: the build with which a pod served a handler at a time. NULL if it reported none. p_process selects a connected build.
 CREATE OR REPLACE FUNCTION @schema@.build_at(p_pod text, p_handler text, p_at timestamptz, p_process text DEFAULT NULL) RETURNS text
-LANGUAGE sql STABLE AS $$
-    SELECT b.build FROM @schema@.pod_builds b
-     WHERE b.pod = p_pod AND b.since <= p_at AND b.expires_at + interval '1 minute' > p_at AND p_handler = ANY (b.handlers)
-       AND b.process_id = coalesce(p_process, b.process_id)
-     ORDER BY b.since DESC LIMIT 1
-$$;
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT b.build FROM @schema@.pod_builds b
+             WHERE b.pod = p_pod AND b.since <= p_at AND b.expires_at + interval '1 minute' > p_at
+               AND p_handler = ANY (b.handlers) AND b.process_id = coalesce(p_process, b.process_id)
+             ORDER BY b.since DESC LIMIT 1);
+END $$;
 
 -- run_build: the build that held a run at a time, or last before it, leaving out the builds p_except.
 CREATE OR REPLACE FUNCTION @schema@.run_build(p_run uuid, p_at timestamptz, p_except text[]) RETURNS text

@@ -32,10 +32,12 @@ END $$;
 -- stale_children: the steps of a run's chain whose latest result is stale; NULL if there are none.
 CREATE OR REPLACE FUNCTION @schema@.stale_children(p_run_id uuid) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
     RETURN (SELECT array_agg(s.step_id)
             FROM (SELECT DISTINCT ON (o.step_id) o.step_id, @schema@.is_stale_child(o) AS stale
-                  FROM @schema@.operations_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) o
+                  FROM @schema@.operations_of_chain(v_chain) o
                   WHERE o.tool_name = 'holdfast.task' ORDER BY o.step_id, o.created_at DESC OFFSET 0) s
             WHERE s.stale);
 END $$;
@@ -43,10 +45,12 @@ END $$;
 -- standing_steps: the undos of steps whose latest execution an operator has recorded as standing; NULL if there are none.
 CREATE OR REPLACE FUNCTION @schema@.standing_steps(p_run_id uuid) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
     RETURN (SELECT array_agg(s.step_id) FILTER (WHERE s.undo_state = 'stands')
             FROM (SELECT DISTINCT ON (o.step_id) o.step_id, o.undo_state
-                  FROM @schema@.operations_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) o
+                  FROM @schema@.operations_of_chain(v_chain) o
                   WHERE o.tool_name = 'holdfast.undo' AND o.adopted_from IS NULL
                     AND NOT @schema@.undoes_call(o.declaration)
                   ORDER BY o.step_id, o.created_at DESC) s);

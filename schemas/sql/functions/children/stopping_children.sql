@@ -72,7 +72,7 @@ BEGIN
         WHERE n.run_id <> p_run_id
           AND CASE WHEN (SELECT r.status IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = n.run_id)
                    THEN (SELECT k.state = 'waiting' FROM @schema@.keyed_runs k WHERE k.run_id = n.run_id) IS NOT TRUE
-                   ELSE (SELECT @schema@.may_execute(l, clock_timestamp()) FROM @schema@.worker_leases l
+                   ELSE (SELECT @schema@.may_execute_now(l) FROM @schema@.worker_leases l
                          WHERE l.run_id = n.run_id)
                         OR @schema@.sending_undos(n.run_id) END);
 END $$;

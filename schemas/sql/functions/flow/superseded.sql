@@ -32,7 +32,7 @@ END $$;
 -- and that is not being retried. Returns its latest run, or NULL. A batch is represented by its members. p_keys: see why_superseded().
 -- p_first: the first such input instead.
 CREATE OR REPLACE FUNCTION @schema@.last_attempted(p_run_id uuid, p_keys uuid[] DEFAULT NULL, p_first boolean DEFAULT false) RETURNS uuid
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql STABLE @plan_once@ AS $$
 DECLARE
     f       @schema@.flow_runs;
     v_chain uuid[];

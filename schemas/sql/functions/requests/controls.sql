@@ -16,7 +16,9 @@ END $$;
 -- record itself control.max_output_bytes).
 CREATE OR REPLACE FUNCTION @schema@.bad_controls(p_tenants text[], p_tasks text[], p_keys text[], p_digests text[],
     p_run_ids uuid[], p_sources text[], p_bys text[], p_reasons text[], p_records jsonb[]) RETURNS boolean[]
-LANGUAGE sql STABLE AS $$
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (
     SELECT coalesce(array_agg(NOT coalesce(length(p_tenants[g.n]) BETWEEN 1 AND 64 AND length(p_keys[g.n]) BETWEEN 1 AND 1000
                         AND p_digests[g.n] IS NOT NULL
                         AND coalesce(length(p_tasks[g.n]) BETWEEN 1 AND 200, p_run_ids[g.n] IS NOT NULL), false)
@@ -24,8 +26,8 @@ LANGUAGE sql STABLE AS $$
                                     @schema@.too_long('reason', p_reasons[g.n])) IS NOT NULL
                         OR coalesce(pg_column_size(p_records[g.n]) > c.max_output_bytes, false)
                     ORDER BY g.n), '{}')
-    FROM @schema@.control c, generate_series(1, cardinality(p_tenants)) AS g(n)
-$$;
+    FROM @schema@.control c, generate_series(1, cardinality(p_tenants)) AS g(n));
+END $$;
 
 -- bad_signal: the limits of a signal. signal_or_start relies on signal() accepting exactly what passes here.
 CREATE OR REPLACE FUNCTION @schema@.bad_signal(p_signal_id text, p_name text, p_payload jsonb, p_max_bytes integer) RETURNS boolean

@@ -32,9 +32,11 @@ END $$;
 -- Only an operator rolls back older effects.
 CREATE OR REPLACE FUNCTION @schema@.completed_before(p_run_id uuid) RETURNS timestamptz
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
     RETURN (WITH runs AS (SELECT r.status, r.fresh, r.created_at
-                          FROM @schema@.runs_of_chains(ARRAY(SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = p_run_id)) r)
+                          FROM @schema@.runs_of_chains(ARRAY[v_chain]) r)
             SELECT max((SELECT min(f.created_at) FROM runs f WHERE f.fresh AND f.created_at > s.created_at))
             FROM runs s WHERE s.status = 'succeeded');
 END $$;

@@ -21,8 +21,10 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 CREATE OR REPLACE FUNCTION @schema@.is_erased(p_run_id uuid) RETURNS boolean
-LANGUAGE sql STABLE
-RETURN EXISTS (SELECT FROM @schema@.run_data d WHERE d.run_id = p_run_id AND d.erased_at IS NOT NULL);
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.run_data d WHERE d.run_id = p_run_id AND d.erased_at IS NOT NULL);
+END $$;
 
 -- erase_runs: overwrites the payloads of locked runs, except an output that is an entity's state. Internal.
 CREATE OR REPLACE FUNCTION @schema@.erase_runs(p_runs uuid[]) RETURNS void

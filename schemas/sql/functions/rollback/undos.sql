@@ -241,7 +241,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT run.task_id FROM @schema@.runs_of_chains(p_chains) run
             WHERE run.status IN ('failed', 'cancelled')
-              AND (SELECT @schema@.may_execute(lease, clock_timestamp())
+              AND (SELECT @schema@.may_execute_now(lease)
                    FROM @schema@.worker_leases lease WHERE lease.run_id = run.run_id) LIMIT 1);
 END $$;
 

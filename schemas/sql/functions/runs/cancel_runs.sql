@@ -77,11 +77,13 @@ RETURN o.status = 'succeeded'
 -- those that are still to be sent (what undoes an effect outlives it), and the effects that are to be undone. NULL when there
 -- is none.
 CREATE OR REPLACE FUNCTION @schema@.in_doubt(p_run_id uuid) RETURNS text[]
-LANGUAGE sql STABLE AS $$
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (
     SELECT array_agg(o.operation_id ORDER BY o.operation_id || '') FROM @schema@.tool_operations o
     WHERE o.run_id = p_run_id
       AND (o.status = 'dispatching' OR (o.status = 'unknown' AND o.attempts <> o.attempts_not_sent)
            OR (((o.status IN ('prepared', 'unknown') AND o.detached) OR @schema@.is_to_be_undone(o))
                AND EXISTS (SELECT FROM @schema@.agent_runs r
-                            WHERE r.run_id = p_run_id AND r.status NOT IN ('pending', 'running'))))
-$$;
+                            WHERE r.run_id = p_run_id AND r.status NOT IN ('pending', 'running')))));
+END $$;

@@ -66,6 +66,15 @@ LANGUAGE sql STABLE AS $$
                 ELSE @schema@.outlives_lease(l.owner, l.epoch, l.expires_at, l.lingering, t) END
 $$;
 
+-- may_execute_now: the same at this moment. Internal.
+CREATE OR REPLACE FUNCTION @schema@.may_execute_now(l @schema@.worker_leases) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    t timestamptz := clock_timestamp();
+BEGIN
+    RETURN @schema@.may_execute(l, t);
+END $$;
+
 -- report_lingering_runs(p_run_ids[], p_epochs[], p_executing[], p_ttl_ms) → busy                       interface; worker
 --
 -- In order: the code of each epoch counts as executing for p_ttl_ms, or has stopped. busy: a lease was locked and left out.

@@ -83,7 +83,7 @@ BEGIN
     IF cardinality(v_stopping) > 0 THEN
         UPDATE @schema@.keyed_runs k SET state = 'ended' WHERE k.run_id = ANY (ARRAY(
             SELECT l.run_id FROM @schema@.worker_leases l
-            WHERE l.run_id = ANY (v_stopping) AND NOT @schema@.may_execute(l, clock_timestamp())
+            WHERE l.run_id = ANY (v_stopping) AND NOT @schema@.may_execute_now(l)
               AND NOT @schema@.sending_undos(l.run_id) AND NOT @schema@.has_stopping_child(l.run_id) FOR NO KEY UPDATE SKIP LOCKED));
     END IF;
     o_runs := ARRAY(SELECT @schema@.admissible(k.tenant_id, k.subject)

@@ -19,8 +19,10 @@ RETURN CASE WHEN p_tool ^@ 'holdfast.task/' THEN split_part(p_tool, '/', 2) END;
 
 CREATE OR REPLACE FUNCTION @schema@.chain_has_succeeded(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.runs_of_chains(ARRAY(SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = p_run_id)) r
+    RETURN EXISTS (SELECT FROM @schema@.runs_of_chains(ARRAY[v_chain]) r
                    WHERE r.status = 'succeeded');
 END $$;
 

@@ -6,7 +6,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.agent_runs r, @schema@.chain_of(r.first_run_id) AS h(run_id)
                    WHERE r.run_id = p_run_id AND h.run_id <> p_run_id
-                     AND (SELECT @schema@.may_execute(l, clock_timestamp()) FROM @schema@.worker_leases l WHERE l.run_id = h.run_id));
+                     AND (SELECT @schema@.may_execute_now(l) FROM @schema@.worker_leases l WHERE l.run_id = h.run_id));
 END $$;
 
 -- delay_starts: parks those of these new runs that have to wait. One that is queued for a key is checked at its admission.
@@ -51,6 +51,6 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.is_stopping(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN (SELECT @schema@.may_execute(w, clock_timestamp()) FROM @schema@.worker_leases w WHERE w.run_id = p_run_id) IS TRUE
+    RETURN (SELECT @schema@.may_execute_now(w) FROM @schema@.worker_leases w WHERE w.run_id = p_run_id) IS TRUE
         OR @schema@.has_stopping_child(p_run_id);
 END $$;

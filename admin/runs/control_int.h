@@ -1,0 +1,32 @@
+// The steps that cancellations, signals and retries share. Memory belongs to a->arena.
+#ifndef HOLDFAST_ADMIN_RUNS_CONTROL_INT_H
+#define HOLDFAST_ADMIN_RUNS_CONTROL_INT_H
+
+#include "admin/repair_int.h"
+#include "schemas/messages/message.h"
+
+struct control_answer {
+    enum outcome outcome;
+    struct span first_outcome;
+    struct uuid run_id;
+    struct span status;
+    struct db_texts operations;
+    const char *operations_are; // the member's name and the sentence's beginning
+    struct span warning;
+};
+
+// Decodes a request like a record of the tasks topic. False: see a->failure.
+bool control_decode(struct admin *a, const struct json_value *request, const char *via,
+                    const char *by, struct message *ret);
+// Opens and connects a->lane.
+enum outcome control_connect(struct admin *a, const char *via);
+// The error for a failed call on a->lane.
+struct admin_reply control_failure(struct admin *a, enum outcome outcome);
+struct admin_reply control_reply(const struct control_answer *answer, struct arena *arena);
+
+// Retries the runs of n different tasks, in order, and returns a reply for each request. After a
+// database error, the requests that were not yet sent have that error too.
+struct admin_reply *admin_retry_all(struct admin *a, const struct json_value *const *requests,
+                                    size_t n, const char *via, const char *by);
+
+#endif
