@@ -73,12 +73,24 @@ static void on_answer(void *opaque, const struct http_answer *answer)
     answered(q);
 }
 
-static void not_asked(struct question *q, const char *why)
+static void end_unasked(struct question *q, struct span evidence)
 {
     q->finding = FOUND_NOTHING;
-    q->evidence = evidence_of_fault("not_asked", why, q->arena);
+    q->evidence = evidence;
     q->retry_ms = (struct db_int){.is_null = true};
     answered(q);
+}
+
+static void not_asked(struct question *q, const char *why)
+{
+    end_unasked(q, evidence_of_fault("not_asked", why, q->arena));
+}
+
+// No later query can be sent either. lacks_query_address() in SQL reads the field "lacks".
+static void lacks_address(struct question *q, const char *why)
+{
+    struct span evidence = evidence_of_fault("not_asked", why, q->arena);
+    end_unasked(q, evidence_with(evidence, "lacks", SPAN_LIT("address"), q->arena));
 }
 
 // A task of an MCP server is asked about where it was made.
@@ -116,10 +128,14 @@ static void ask(struct reconciler *r, struct question *q)
     }
     const char *url = query_url(tool, &q->row, q->arena);
     if (url == NULL) {
-        not_asked(q, tool->query_url[0] != '\0'          ? "its remote_id is not known"
-                     : tool->poll_header[0] != '\0'      ? "no usable URL came in poll_header"
-                     : q->tool->config->kind == TOOL_MCP ? "the server returned no task ID"
-                                                         : "this pod has no query_url");
+        if (tool->query_url[0] != '\0')
+            lacks_address(q, "its remote_id is not known");
+        else if (tool->poll_header[0] != '\0')
+            lacks_address(q, "no usable URL came in poll_header");
+        else if (q->tool->config->kind == TOOL_MCP)
+            lacks_address(q, "the server returned no task ID");
+        else
+            not_asked(q, "this pod has no query_url");
         return;
     }
     const struct http_identities who = {.operation_id = tool->key_length > 0 ? q->row.external_key

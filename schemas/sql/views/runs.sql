@@ -111,14 +111,17 @@ SELECT * FROM @schema@.sent_operations o WHERE NOT o.running ORDER BY o.first_se
 -- already: no pod at work declares the tool that does it, or a later run counts on the effect. One in doubt is in
 -- unknown_operations.
 CREATE OR REPLACE VIEW @schema@.failed_undos AS
-SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id, o.tool_name, o.undo, o.undo_state AS state,
+SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id,
+       CASE o.tool_name WHEN 'holdfast.undo' THEN o.declaration ->> 'compensate_tool' ELSE o.tool_name END AS tool_name,
+       o.undo, o.undo_state AS state,
        NULL::text AS undone_by, o.revision, o.updated_at
 FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_id
 WHERE (o.undo_state = 'refused' AND o.status NOT IN ('failed_final', 'cancelled')) -- else there is no effect
    OR (o.undo_state = 'due' AND o.undo = 'compensate' AND o.status = 'succeeded'
        AND o.updated_at < clock_timestamp() - interval '1 minute')
 UNION ALL
-SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id, o.tool_name, o.undo,
+SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id,
+       CASE o.tool_name WHEN 'holdfast.undo' THEN o.declaration ->> 'compensate_tool' ELSE o.tool_name END, o.undo,
        CASE u.status WHEN 'succeeded' THEN 'accepted' ELSE u.status END, u.operation_id, o.revision, u.updated_at
 FROM @schema@.tool_operations u JOIN @schema@.tool_operations o ON o.operation_id = u.compensates
 JOIN @schema@.agent_runs r ON r.run_id = o.run_id

@@ -102,7 +102,7 @@ ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():
     functions.add("direct_writers")
-    functions.add("admin_disk_use")
+    functions |= {"admin_disk_use", "admin_ledger"}
     functions |= {"admin_rollups", "admin_rollup", "admin_dismissals"}
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
                   "admin_actions", "admin_replays", "admin_schedule_inputs"}

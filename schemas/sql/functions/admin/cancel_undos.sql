@@ -28,10 +28,75 @@ BEGIN
             FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) IS TRUE;
 END $$;
 
+-- failure_rolls_back: whether start_declared_rollbacks() would start a rollback if the open run failed. Internal.
+CREATE OR REPLACE FUNCTION @schema@.failure_rolls_back(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT CASE WHEN @schema@.has_undos(r.first_run_id)
+                             OR '{failure,cancel_or_failure}' && @schema@.failure_option(r.handler, 'rollback_on', NULL)
+                        THEN NOT @schema@.parent_relies_on(p_run_id) AND NOT @schema@.builds_on_success(p_run_id) END
+            FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) IS TRUE;
+END $$;
+
+-- ending_undos: the calls that are undone if a run is cancelled, or fails if p_fails. Either cancels its children.
+-- It stops at 200 calls or 1000 descendants. Internal.
+CREATE OR REPLACE FUNCTION @schema@.ending_undos(p_run_id uuid, p_fails boolean) RETURNS jsonb[]
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_undos jsonb[] := '{}';
+    v_id    uuid;
+BEGIN
+    FOR v_id IN SELECT n.run_id FROM @schema@.attached_runs(p_run_id, false) n LIMIT 1001 LOOP
+        CONTINUE WHEN NOT CASE WHEN p_fails AND v_id = p_run_id THEN @schema@.failure_rolls_back(v_id)
+                               ELSE @schema@.cancel_rolls_back(v_id) END;
+        v_undos := v_undos || ARRAY(
+            SELECT c FROM jsonb_array_elements(
+                @schema@.rollback_summary(v_id, @schema@.completed_before(v_id)) -> 'calls') c
+            WHERE c ->> 'state' NOT IN ('kept', 'undone') AND c <> ALL (v_undos));
+        EXIT WHEN v_id = p_run_id OR cardinality(v_undos) >= 200; -- a rollback covers the run's children
+    END LOOP;
+    RETURN v_undos[:200];
+END $$;
+
+-- waiting_parent: the open run that waits for the result of this one, or NULL. Internal.
+CREATE OR REPLACE FUNCTION @schema@.waiting_parent(p_run_id uuid) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT starter.run_id FROM @schema@.agent_runs child, @schema@.parent_operations(child.first_run_id) starter
+            WHERE child.run_id = p_run_id AND starter.status = 'dispatching'
+              AND (SELECT parent.status IN ('pending', 'running') FROM @schema@.agent_runs parent
+                   WHERE parent.run_id = starter.run_id) LIMIT 1);
+END $$;
+
+-- parent_consequences: {task_id, run_id, undos} of the parent that a child's cancellation fails, unless its code
+-- handles that; or NULL. undos are those of all runs above the child, without p_own. Internal.
+CREATE OR REPLACE FUNCTION @schema@.parent_consequences(p_run_id uuid, p_own jsonb[]) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_parent uuid := @schema@.waiting_parent(p_run_id);
+    v_above  uuid := v_parent;
+    v_undos  jsonb[] := '{}';
+BEGIN
+    FOR v_level IN 1..32 LOOP
+        EXIT WHEN v_above IS NULL OR cardinality(v_undos) >= 200;
+        -- The preview of a bulk cancellation would read a wide family once for each child.
+        IF @schema@.is_wide_family(v_above, 200) THEN
+            v_undos := NULL;
+            EXIT;
+        END IF;
+        v_undos := v_undos || ARRAY(SELECT c FROM unnest(@schema@.ending_undos(v_above, true)) c
+                                    WHERE c <> ALL (p_own || v_undos));
+        v_above := @schema@.waiting_parent(v_above);
+    END LOOP;
+    RETURN (SELECT jsonb_build_object('task_id', r.task_id, 'run_id', r.run_id, 'undos', v_undos[:200])
+            FROM @schema@.agent_runs r WHERE r.run_id = v_parent);
+END $$;
+
 -- admin_cancel_undos(p_query) → document                                interface; worker, operator
 --
 -- What cancelling {run} or {tenant, task} would undo, or has begun to undo: {outcome, run_id, status, undos, warning}. undos has up
 -- to 200 calls of rollback_summary(), of the run or of up to 1000 descendants; none with {no_undo}.
+-- An open child also has parent: see parent_consequences(). Its undos are null if the family has over 200 operations.
 -- Outcomes: ok, already_terminal, missing. Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_cancel_undos(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -45,17 +110,18 @@ DECLARE
     v_run    uuid := @schema@.named_run(p_query);
     v_status text := (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = v_run);
     v_undos  jsonb[] := '{}';
-    v_id     uuid;
+    v_parent jsonb;
 BEGIN
     PERFORM @schema@.read_committed('admin_cancel_undos');
-    FOR v_id IN SELECT n.run_id FROM @schema@.attached_runs(v_run, false) n WHERE NOT p_query @> '{"no_undo": true}' LIMIT 1001 LOOP
-        CONTINUE WHEN NOT @schema@.cancel_rolls_back(v_id);
-        v_undos := v_undos || ARRAY(SELECT c FROM jsonb_array_elements(@schema@.rollback_summary(v_id, @schema@.completed_before(v_id)) -> 'calls') c
-                                    WHERE c ->> 'state' NOT IN ('kept', 'undone') AND c <> ALL (v_undos));
-        EXIT WHEN v_id = v_run OR cardinality(v_undos) >= 200; -- a rollback covers the run's children
-    END LOOP;
-    RETURN QUERY SELECT jsonb_build_object('run_id', v_run, 'status', v_status, 'undos', v_undos[:200],
+    IF NOT p_query @> '{"no_undo": true}' THEN
+        v_undos := @schema@.ending_undos(v_run, false);
+    END IF;
+    IF v_status IN ('pending', 'running') THEN
+        v_parent := @schema@.parent_consequences(v_run, v_undos);
+    END IF;
+    RETURN QUERY SELECT jsonb_build_object('run_id', v_run, 'status', v_status, 'undos', v_undos,
         'outcome', CASE WHEN v_status IS NULL THEN 'missing' WHEN v_status IN ('pending', 'running') THEN 'ok' ELSE 'already_terminal' END)
+        || CASE WHEN v_parent IS NULL THEN '{}' ELSE jsonb_build_object('parent', v_parent) END
         || coalesce((SELECT jsonb_build_object('warning', format('its input stays in a failing batch until holdfast retry %s --split', b.run_id))
                      FROM @schema@.failing_source(v_run) b WHERE @schema@.is_batch(b.run_id)), '{}');
 END $$;

@@ -189,7 +189,13 @@ BEGIN
         WHEN @schema@.is_replanning(p_run) THEN @schema@.explain_failing(p_run, least(r.wait_until, r.deadline))
         WHEN r.wait_signal IS NOT NULL THEN @schema@.wait_reason('signal',
             concat('The run is waiting for signal ', replace(r.wait_signal, ' ', ' or '), ' until ' || date_trunc('second', least(r.wait_until, r.deadline)), '.'),
-            concat('Send it with holdfast signal ', p_run, ' ', split_part(r.wait_signal, ' ', 1), ' --tenant ' || nullif(r.tenant_id, 'default')))
+            -- Only the task knows whether it expects a signal, or merely listens for one such as "cancel".
+            concat(CASE WHEN r.wait_until IS NOT NULL
+                            THEN format('It continues at that time without a signal. '
+                                        'To send one, use holdfast signal %s NAME', p_run)
+                        WHEN strpos(r.wait_signal, ' ') > 0 THEN format('Send one with holdfast signal %s NAME', p_run)
+                        ELSE format('Send it with holdfast signal %s %s', p_run, r.wait_signal) END,
+                   ' --tenant ' || nullif(r.tenant_id, 'default')))
         WHEN @schema@.failing_state(p_run) IS NOT NULL THEN @schema@.explain_failing(p_run, least(r.wait_until, r.deadline))
         WHEN least(r.wait_until, r.deadline) IS NULL -- its operations have settled, and it has yet to be woken
             THEN @schema@.wait_reason('timer', 'The run is about to continue.')
@@ -202,7 +208,8 @@ END $$;
 -- admin_run_details(p_query) → document                                 interface; worker, operator, viewer
 --
 -- Maps each ID in "runs" to {waiting, parent, rollback, left_over, failing, ended_by, has_steps, input} and its stop_report().
--- A run of executing_runs() also has "executing". For "quick", see current_summary().
+-- A run of executing_runs() also has "executing", and one with standing_effects() has "standing".
+-- For "quick", see current_summary().
 -- The input is null unless "input" is true and the login is an operator.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_run_details(p_query jsonb)
@@ -230,6 +237,8 @@ BEGIN
                              WHEN v_input THEN @schema@.abridged(@schema@.whole_input(d.input, d.input_parts), 'the run ' || d.run_id) END)
                || @schema@.stop_report(d.run_id)
                || jsonb_strip_nulls(jsonb_build_object('executing', v_busy -> d.run_id::text))
+               || coalesce((SELECT jsonb_build_object('standing', s.effects)
+                              FROM @schema@.standing_effects(d.run_id) AS s(effects) WHERE s.effects IS NOT NULL), '{}')
                || coalesce((SELECT @schema@.left_over(r.run_id, r.first_run_id) FROM @schema@.agent_runs r
                             WHERE r.run_id = d.run_id AND r.prev_run_id IS NOT NULL AND r.status NOT IN ('pending', 'running')
                               AND r.run_id = @schema@.last_of_chain(r.first_run_id)), '{}')), '{}')

@@ -29,7 +29,11 @@ BEGIN
         RAISE EXCEPTION 'the requests of operations need a login with the operator role' USING ERRCODE = '42501';
     ELSIF p_query @> '{"compensations": true}' THEN
         RETURN QUERY
-        SELECT @schema@.page_response(array_agg(to_jsonb(x)), array_agg(@schema@.page_cursor('epoch', x.operation_id)), v_page.size)
+        SELECT @schema@.page_response(array_agg(to_jsonb(x) || (
+                   SELECT jsonb_build_object('step_id', o.step_id,
+                                             'undo_tool', nullif(o.declaration ->> (o.undo || '_tool'), ''))
+                     FROM @schema@.tool_operations o WHERE o.operation_id = x.operation_id)),
+                   array_agg(@schema@.page_cursor('epoch', x.operation_id)), v_page.size)
           FROM (SELECT * FROM @schema@.failed_undos f
                  WHERE f.operation_id > v_page.id AND f.tool_name = coalesce(p_query ->> 'tool', f.tool_name)
                    AND f.tenant_id = coalesce(p_query ->> 'tenant', f.tenant_id) AND f.task_id = coalesce(p_query ->> 'task', f.task_id)

@@ -148,7 +148,8 @@ END $$;
 -- since, until, ended_since, last_only, continued, bulk (bulk.sql), rolled_back (false in a
 -- bulk retry unless it is given). With "failures", each item also has
 -- its cursor and its failure as JSON text. A call examines a bounded number of runs, so a short page can have a
--- next one. Errors: 22023, 25001. Locks: none.
+-- next one. "rollback_counts" adds rollback_counts() to the runs whose rollback has ended.
+-- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_runs(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -235,6 +236,9 @@ BEGIN
     v_busy := @schema@.executing_by_run(v_found, false);
     SELECT jsonb_build_object('next_cursor', v_next, 'items', coalesce(jsonb_agg(to_jsonb(x)
                || jsonb_strip_nulls(jsonb_build_object('executing', v_busy -> u.id::text))
+               || CASE WHEN p_query ? 'rollback_counts' AND x.rollback = 'ended'
+                       THEN jsonb_strip_nulls(jsonb_build_object('rollback_counts', @schema@.rollback_counts(u.id)))
+                       ELSE '{}' END
                || CASE WHEN p_query ? 'failures'
                THEN jsonb_build_object('cursor', @schema@.page_cursor(v_times[u.n], u.id::text), 'failure',
                         CASE WHEN v_values AND (x.status = 'failed' OR x.failing IS NOT NULL OR (x.status = 'running' AND x.failures > 0))

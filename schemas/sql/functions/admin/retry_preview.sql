@@ -1,9 +1,22 @@
+-- reversal_state: for a succeeded operation that a retry cannot reuse, how far its effect is from being gone. Internal.
+CREATE OR REPLACE FUNCTION @schema@.reversal_state(p_operation_id text) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_report jsonb := (SELECT @schema@.call_report(o) FROM @schema@.tool_operations o
+                       WHERE o.operation_id = p_operation_id);
+BEGIN
+    RETURN CASE WHEN v_report ->> 'status' = 'failed_final' THEN 'failed'
+                WHEN v_report ->> 'undo_status' IN ('due', 'sent') THEN 'undoing'
+                WHEN v_report ->> 'undo_status' IN ('refused', 'unconfirmed') THEN 'undo_failed'
+                ELSE 'undone' END;
+END $$;
+
 -- admin_retry_facts(p_query) → document                                 interface; worker, operator
 --
 -- What a retry of {tenant, task} or {run} would start from: {run_id, tenant_id, task_id, replays, outcome, unsettled,
 -- warning, resumes, calls}, or null if there is no such run. outcome is what retry() would answer without
 -- allow_unsettled. replays: see replays_journal(). calls has the decisive operation of each step, in the state remains,
--- stale, undone, failed, unsent or unsettled.
+-- stale, undone, undoing, undo_failed, failed, unsent or unsettled.
 -- Its effect is {operation_id, undoable} if it would hold new calls until the retry reaches it.
 -- refusal is retry_refusal() for {options}.
 -- Errors: 25001. Locks: none.
@@ -42,11 +55,14 @@ BEGIN
                                                    WHERE e.operation_id = o.sent AND o.remains AND e.run_id <> ALL (d.superseded) AND NOT @schema@.is_left(e)
                                                      AND @schema@.is_effect(e.tool_name, e.capability, e.declaration, e.compensates)),
                                         'repeatable', o.capability = 'safe_to_repeat', 'state', CASE
-                                        WHEN o.status = 'succeeded' THEN CASE WHEN o.remains THEN 'remains' WHEN o.stale THEN 'stale' ELSE 'undone' END
+                                        WHEN o.status = 'succeeded' THEN
+                                            CASE WHEN o.remains THEN 'remains' WHEN o.stale THEN 'stale'
+                                                 ELSE @schema@.reversal_state(o.operation_id) END
                                         WHEN o.status = 'failed_final' THEN 'failed'
                                         WHEN o.attempts = o.attempts_not_sent THEN 'unsent' ELSE 'unsettled' END)
                                     ORDER BY o.created_at, o.step_id), '[]')
-                             FROM (SELECT DISTINCT ON (x.step_id) x.step_id, x.tool_name, x.status, x.attempts, x.attempts_not_sent,
+                             FROM (SELECT DISTINCT ON (x.step_id) x.operation_id, x.step_id, x.tool_name, x.status,
+                                          x.attempts, x.attempts_not_sent,
                                           coalesce(x.adopted_from, x.operation_id) AS sent,
                                           x.run_id, x.capability, x.created_at, @schema@.effect_remains(x) AS remains, @schema@.is_stale_child(x) AS stale
                                    FROM @schema@.operations_of_chain(r.first_run_id) x

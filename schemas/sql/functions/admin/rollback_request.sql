@@ -48,6 +48,7 @@ END $$;
 -- recorded. {resend: true} instead sends the failed compensations of the run's rollback again. {dry_run: true} changes nothing.
 -- {quick: true} does not count a large rollback under the locks; see current_summary().
 -- Returns {outcome, detail, run_id, task_id, status, rollback}.
+-- The dry run of a child's cancellation also has parent, as in admin_cancel_undos().
 -- Outcomes: ok; cancelled; exists (it is in progress, or has ended and nothing is left); missing; run_mismatch; task_active;
 --           already_terminal; not_allowed (erased, a child whose parent has its result, or nothing to resend); those of cancel().
 -- Errors: 22023, 25001, 55P03. Locks: task, run; then as cancel(). None for a dry run, or if it has already ended.
@@ -127,9 +128,14 @@ BEGIN
             UPDATE @schema@.rollbacks b SET since = NULL WHERE b.run_id = v_run AND b.ended_at IS NULL;
         END IF;
     END IF;
-    RETURN QUERY
-    SELECT jsonb_build_object('outcome', v_answer[1], 'detail', v_answer[2], 'run_id', v_run, 'task_id', v_task, 'status', r.status,
+    document := jsonb_build_object('outcome', v_answer[1], 'detail', v_answer[2], 'run_id', v_run,
+               'task_id', v_task, 'status', r.status,
                'rollback', CASE WHEN v_answer[1] IN ('ok', 'cancelled', 'exists') THEN @schema@.current_summary(v_run,
                    (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = v_run AND b.ended_at IS NULL), NULL,
                    p_query @> '{"quick": true}') END);
+    IF v_dry AND v_answer[1] = 'cancelled' AND @schema@.waiting_parent(v_run) IS NOT NULL THEN
+        document := document || jsonb_build_object('parent', @schema@.parent_consequences(v_run,
+            ARRAY(SELECT jsonb_array_elements(document #> '{rollback,calls}'))));
+    END IF;
+    RETURN NEXT;
 END $$;

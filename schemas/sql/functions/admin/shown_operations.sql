@@ -2,7 +2,7 @@
 
 -- shown_operations: the IDs of up to p_limit children and p_limit calls, or NULL without a limit. The statuses take
 -- turns, so that thousands of one status hide no other, and operations that succeeded come last. The counts are
--- {children, calls}, each by status, with running calls under "running".
+-- {children, calls}, each by status, with running calls under "running" and registered undos under "undos".
 CREATE OR REPLACE FUNCTION @schema@.shown_operations(p_run uuid, p_limit integer, OUT ids text[], OUT counts jsonb)
 LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
@@ -11,12 +11,14 @@ BEGIN
     END IF;
     WITH groups AS MATERIALIZED (
         SELECT CASE WHEN o.tool_name = 'holdfast.task' THEN 'children' ELSE 'calls' END AS list,
-               CASE WHEN @schema@.call_is_running(o) THEN 'running' ELSE o.status END AS status,
+               CASE WHEN @schema@.call_is_running(o) THEN 'running' WHEN o.tool_name = 'holdfast.undo' THEN 'undos'
+                    ELSE @schema@.reported_status(o) END AS status,
                count(*) AS n, (array_agg(o.operation_id ORDER BY o.created_at DESC))[:p_limit] AS newest
           FROM @schema@.tool_operations o WHERE o.run_id = p_run GROUP BY 1, 2)
     SELECT ARRAY(SELECT x.id
                    FROM (SELECT u.id,
-                                row_number() OVER (PARTITION BY g.list ORDER BY g.status = 'succeeded', u.turn) AS nth
+                                row_number() OVER (PARTITION BY g.list
+                                                   ORDER BY g.status IN ('succeeded', 'undos'), u.turn) AS nth
                            FROM groups g, unnest(g.newest) WITH ORDINALITY u (id, turn)) x
                   WHERE x.nth <= p_limit),
            (SELECT jsonb_object_agg(l.name, (SELECT coalesce(jsonb_object_agg(g.status, g.n), '{}')
