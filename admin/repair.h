@@ -16,9 +16,9 @@ struct admin_reply admin_op_correct(struct admin *a, struct op_act item, const c
 
 // Whether `result` (JSON) fits the result_schema that the operation's tool declares, if any.
 // False: a->failure is set, with OUTCOME_INVALID for a mismatch. `ret_warning` names the keywords
-// that were not checked, or is NULL.
+// that were not checked, and an undo that needs the `remote_id` if that is null. It may be NULL.
 MUST_CHECK bool admin_result_fits(struct admin *a, struct span operation_id, struct span result,
-                                  const char **ret_warning);
+                                  struct span remote_id, const char **ret_warning);
 // Adds the warning, if any, to the "detail" of a successful reply.
 struct admin_reply admin_with_warning(struct admin *a, struct admin_reply reply,
                                       const char *warning);

@@ -69,6 +69,7 @@ int command_service_move(struct invocation *inv);
 int command_service_release(struct invocation *inv);
 int command_op_list(struct invocation *inv);
 int command_op_find(struct invocation *inv);
+int command_op_search(struct invocation *inv);
 int command_bulk_erase(struct invocation *inv);
 int command_disk(struct invocation *inv);
 int command_op_export(struct invocation *inv);

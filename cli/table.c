@@ -206,9 +206,9 @@ const struct command command_table[] = {
              {"limit", 'n', "N", "count the newest N failed runs (default: 10000)"}),
      EXAMPLES_AND_JSON({"holdfast failures --ended-since 1h", "find the error behind a spike"})},
     {"show", "TASK|RUN", 1, 1, command_show, "show a task's history and why it is waiting",
-     "Prints runs, leases, operations with their evidence, and refused writes, or the reason why\n"
-     "the submission was rejected. A UUID is looked up as a run ID first. A viewer login sees no\n"
-     "payloads.",
+     "Prints runs, leases, calls and refused writes, or the reason why the submission was\n"
+     "rejected. holdfast op show has a call's evidence. A UUID is looked up as a run ID first.\n"
+     "Requests need an operator login, and a viewer login sees no payloads.",
      OPTIONS(OPTION_TENANT, {"input", 0, NULL, "also print the input; needs an operator login"},
              {"all", 0, NULL, "print more than 20 children and 20 calls (default with --json)"}),
      EXAMPLES_AND_JSON(
@@ -618,6 +618,23 @@ const struct command command_table[] = {
              {"limit", 'n', "N", "at most N (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast op list", "find operations that need a decision"}),
      .section = "Unknown operations and dead letters"},
+    {"op search", "", 0, 0, command_op_search, "list tool calls with their requests and results",
+     "Lists every call that was attempted once, newest first, and says whether it was undone.\n"
+     "Masks apply, and requests need an operator login. Without --task, --label or --since, the\n"
+     "search reads back through the ledger until it has enough matches.",
+     OPTIONS({"tool", 0, "NAME", "only this tool"},
+             {"status", 0, "STATUS", "succeeded, failed, unknown, dispatching or cancelled"},
+             {"tenant", 't', "NAME", "only this tenant (default: all tenants)"},
+             {"task", 0, "TASK", "only this task and its child tasks"},
+             {"label", 'l', "KEY[=VALUE]", "only tasks with this label; may be repeated"},
+             {"since", 0, "TIME", "first attempted at or after TIME: RFC 3339, or an age such as 7d"},
+             {"until", 0, "TIME", "first attempted before TIME"},
+             {"limit", 'n', "N", "at most N (default: 50)"},
+             {"csv", 0, NULL, "write all matches as CSV, at most 128 MiB"}),
+     EXAMPLES_AND_JSON({"holdfast op search --tool charge --label customer=c-17",
+                        "what a customer was charged"},
+                       {"holdfast op search --tool charge --since 1d --csv > charges.csv",
+                        "a day's charges for a spreadsheet"})},
     {"op find", "ID", 1, 1, command_op_find, "find the operations with a provider's ID (operator)",
      "Compares ID with the remote ID, the idempotency key and every value in the result, also an\n"
      "encrypted one. Masked values never match. Reads the whole ledger; the options save\n"

@@ -22,10 +22,10 @@ static const struct json_value *parse(struct admin *a, struct span json, const c
 }
 
 bool admin_result_fits(struct admin *a, struct span operation_id, struct span result,
-                       const char **ret_warning)
+                       struct span remote_id, const char **ret_warning)
 {
-    *ret_warning = NULL;
     struct admin_reply found = look_up(a, operation_id);
+    *ret_warning = span_is_null(remote_id) ? value_text(found.value, "remote_id_warning").p : NULL;
     struct span declared = value_text(found.value, "result_schema");
     if (found.error != NULL || declared.n == 0)
         return found.error == NULL;
@@ -39,7 +39,8 @@ bool admin_result_fits(struct admin *a, struct span operation_id, struct span re
     const char *problem = json_schema_problem(schema, value, "result", a->arena, &unchecked);
     if (unchecked.n > 0)
         *ret_warning = arena_printf(
-            a->arena, "these keywords of the tool's result_schema were not checked: %.*s",
+            a->arena, "%s%sthese keywords of the tool's result_schema were not checked: %.*s",
+            *ret_warning != NULL ? *ret_warning : "", *ret_warning != NULL ? "; " : "",
             SPAN_ARG(unchecked));
     if (problem != NULL)
         admin_fail(a, OUTCOME_INVALID,
@@ -118,8 +119,9 @@ static struct admin_reply correct(struct admin *a, const struct op_act *item, co
         return checked;
     struct span target = value_text(checked.value, "operation_id");
     const char *warning = NULL;
-    if (succeeded && (!admin_result_fits(a, item->operation_id, item->result.text, &warning) ||
-                      !put_sealed(a, &query, "result", item->result.text, target)))
+    if (succeeded &&
+        (!admin_result_fits(a, item->operation_id, item->result.text, item->remote_id, &warning) ||
+         !put_sealed(a, &query, "result", item->result.text, target)))
         return a->failure;
     if (!span_eq(target, item->operation_id) && !put_request(a, &query, item->operation_id, target))
         return a->failure;

@@ -242,7 +242,7 @@ struct admin_reply admin_op_decide(struct admin *a, const struct db_call *call, 
 {
     const char *warning = NULL;
     if (call == &op_resolve && span_eq_text(item.verdict, "succeeded") &&
-        !admin_result_fits(a, item.operation_id, item.result.text, &warning))
+        !admin_result_fits(a, item.operation_id, item.result.text, item.remote_id, &warning))
         return a->failure;
     put_evidence(a, seen, &item);
     call = span_eq_text(item.verdict, "not_sent") ? &op_not_sent : call;

@@ -1,12 +1,11 @@
 // Reads unknown operations with their requests and keys, and writes them as CSV or JSON Lines.
 #include "admin/operations/unknown_int.h"
 
-#include <csv.h>
-
+#include "admin/operations/export_file_int.h"
 #include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"
 
-enum { PAGE = 200, EXPORT_MAX_BYTES = 128 << 20 };
+enum { PAGE = 200 };
 
 static const char *const columns[] = {"operation_id", "tenant_id", "task_id",   "step_id",
                                       "tool",         "key",       "remote_id", "first_sent_at",
@@ -57,18 +56,6 @@ bool unknown_each(struct admin *a, const struct json_value *filter, unknown_visi
     return true;
 }
 
-struct export_file {
-    struct admin *admin;
-    bool as_csv;
-    struct text text;
-    size_t n;
-};
-
-static void export_free(struct export_file *file)
-{
-    text_free(&file->text);
-}
-
 static struct json_node *masked_request(const struct config *cfg, const struct unknown_op *op,
                                         struct json_builder *b)
 {
@@ -93,50 +80,18 @@ static const struct json_value *exported(const struct config *cfg, const struct 
     return json_seal(b, o);
 }
 
-static void add_cell(struct text *out, struct span value)
-{
-    struct text cell CLEANUP(text_free) = TEXT_EMPTY;
-    for (size_t i = 0; i < value.n; i++) {
-        if (csv_starts_formula(value, i))
-            text_add_char(&cell, '\'');
-        text_add_char(&cell, value.p[i]);
-    }
-    size_t room = (2 * cell.n) + 2;
-    out->n += csv_write(text_reserve(out, room), room, text_span(&cell).p, cell.n);
-}
-
 static bool add_operation(void *opaque, const struct unknown_op *op)
 {
     struct export_file *file = opaque;
-    const struct json_value *row = exported(file->admin->cfg, op);
-    if (!file->as_csv)
-        text_add_span(&file->text, json_write(row, op->scratch));
-    for (struct json_iter it = json_iter(row); file->as_csv && json_next(&it);) {
-        text_add_str(&file->text, it.index > 0 ? "," : "");
-        add_cell(&file->text, json_is(it.value, JSON_STRING)
-                                  ? json_text(it.value)
-                                  : statement_text(it.value, op->scratch));
-    }
-    text_add_char(&file->text, '\n');
-    file->n++;
-    if (file->text.n > EXPORT_MAX_BYTES)
-        admin_fail(file->admin, OUTCOME_INVALID, "narrow the filter, for example by time",
-                   "the export exceeds 128 MiB");
-    return file->text.n <= EXPORT_MAX_BYTES;
+    return export_file_add(file, exported(file->admin->cfg, op), op->scratch);
 }
 
 struct admin_reply admin_op_export(struct admin *a, const struct json_value *query)
 {
-    struct span format = value_text(query, "format");
-    struct export_file file CLEANUP(export_free) = {.admin = a,
-                                                    .as_csv = !span_eq_text(format, "jsonl")};
-    if (file.as_csv && !span_is_null(format) && !span_eq_text(format, "csv"))
-        return admin_fail(a, OUTCOME_INVALID, NULL, "format must be csv or jsonl");
-    for (size_t i = 0; file.as_csv && i < COUNT_OF(columns); i++)
-        text_addf(&file.text, "%s%c", columns[i], i + 1 < COUNT_OF(columns) ? ',' : '\n');
-    if (!unknown_each(a, query, add_operation, &file))
+    struct export_file file CLEANUP(export_file_free) = {
+        .admin = a, .columns = columns, .n_columns = COUNT_OF(columns)};
+    if (!export_file_begin(&file, value_text(query, "format")) ||
+        !unknown_each(a, query, add_operation, &file))
         return a->failure;
-    struct admin_reply reply = admin_total(a, file.n);
-    reply.json = arena_dup(a->arena, text_span(&file.text));
-    return reply;
+    return export_file_reply(&file);
 }

@@ -257,7 +257,7 @@ static bool build_result(struct resolution *r, struct candidate *c)
         return true;
     c->result = arena_dup(arena, canon_write(json_seal(source.b, result), r->scratch));
     const char *warning;
-    if (admin_result_fits(r->admin, id, c->result, &warning)) {
+    if (admin_result_fits(r->admin, id, c->result, c->remote_id, &warning)) {
         if (warning != NULL && json_get(c->summary, "warning") == NULL)
             c->summary = value_with_text(arena, c->summary, "warning", span_of(warning));
         return true;

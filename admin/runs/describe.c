@@ -107,7 +107,8 @@ struct admin_reply admin_describe(struct admin *a, struct span tenant, const cha
         json_set(b, run, SPAN_LIT("rollback"), json_new_copy(b, json_get(extra, "rollback")));
         for (struct json_iter field = json_iter(extra); json_next(&field);)
             if (span_starts_with(field.key, SPAN_LIT("left_over")) ||
-                span_eq_text(field.key, "failing") || span_eq_text(field.key, "ended_by") ||
+                span_eq_text(field.key, "standing") || span_eq_text(field.key, "failing") ||
+                span_eq_text(field.key, "ended_by") ||
                 span_starts_with(field.key, SPAN_LIT("stop")))
                 json_set(b, run, field.key, json_new_copy(b, field.value));
         if (json_bool(json_get(extra, "has_steps")))

@@ -152,6 +152,10 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
         return (struct fate){false, "has changed; its latest run is used or retried"};
     if (span_eq_text(state, "undone"))
         return (struct fate){false, "was undone"};
+    if (span_eq_text(state, "undoing"))
+        return (struct fate){false, "is being undone"};
+    if (span_eq_text(state, "undo_failed"))
+        return (struct fate){false, "is not undone; its undo waits for an operator"};
     return (struct fate){
         false, is_child && !fresh ? "failed; it is retried and keeps its own effects" : "failed"};
 }

@@ -133,7 +133,7 @@ struct admin_reply admin_runs(struct admin *a, const struct json_value *query)
         query = value_with_text(a->arena, query, "status", SPAN_LIT("failed"));
     if (json_bool(json_get(query, "latest")))
         query = value_with_true(a->arena, query, "last_only");
-    return read_page(a, query);
+    return read_page(a, value_with_true(a->arena, query, "rollback_counts"));
 }
 
 struct span admin_preview_code(struct span selection, struct arena *arena)
@@ -369,6 +369,8 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk
         json_put_text(b, item, "outcome", dry_run ? SPAN_NULL : value_text(reply.value, "outcome"));
         if (json_count(json_get(reply.value, "undos")) > 0)
             json_put_integer(b, item, "undos", (int64_t)json_count(json_get(reply.value, "undos")));
+        if (json_get(reply.value, "parent") != NULL)
+            json_put_copy(b, item, "parent", json_get(reply.value, "parent"));
         if (value_text(reply.value, "refusal").n > 0) {
             json_put_copy(b, item, "refusal", json_get(reply.value, "refusal"));
             refusals++;

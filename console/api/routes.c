@@ -3,6 +3,7 @@
 
 #include "admin/approval.h"
 #include "admin/entities.h"
+#include "admin/ledger.h"
 #include "admin/limits.h"
 #include "admin/live.h"
 #include "admin/losses.h"
@@ -66,16 +67,20 @@ static int max_operations(const struct api_call *c)
     return (int)json_number(json_get(c->params, "max_operations"));
 }
 
+static struct admin_reply describe(struct api_call *c, struct span tenant, const char *id)
+{
+    struct admin_reply task = admin_describe(c->admin, tenant, id, true, max_operations(c));
+    return json_bool(json_get(c->params, "requests")) ? admin_with_requests(c->admin, task) : task;
+}
+
 static struct admin_reply get_run(struct api_call *c)
 {
-    return admin_describe(c->admin, SPAN_NULL, value_text(c->params, "run_id").p, true,
-                          max_operations(c));
+    return describe(c, SPAN_NULL, value_text(c->params, "run_id").p);
 }
 
 static struct admin_reply get_task(struct api_call *c)
 {
-    return admin_describe(c->admin, value_text(c->params, "tenant"),
-                          value_text(c->params, "task_id").p, true, max_operations(c));
+    return describe(c, value_text(c->params, "tenant"), value_text(c->params, "task_id").p);
 }
 
 static struct admin_reply list_steps(struct api_call *c)
@@ -199,7 +204,8 @@ static struct admin_reply export_operations(struct api_call *c)
     c->content_type = span_eq_text(value_text(c->params, "format"), "jsonl")
                           ? "application/jsonl"
                           : "text/csv; charset=utf-8";
-    return admin_op_export(c->admin, c->params);
+    return operation_starts_with(c, "exportLedger") ? admin_ledger_export(c->admin, c->params)
+                                                    : admin_op_export(c->admin, c->params);
 }
 
 static struct admin_reply bulk_resolve(struct api_call *c)
@@ -436,6 +442,8 @@ static const struct route {
     {"deleteEntity", .run = delete_entity},
     {"listOperations", .query = admin_operations},
     {"exportOperations", .run = export_operations, .shows_payloads = true},
+    {"searchLedger", .query = admin_ledger},
+    {"exportLedger", .run = export_operations, .shows_payloads = true},
     {"bulkResolve", .run = bulk_resolve},
     {"listFailedCompensations", .query = admin_failed_compensations},
     {"getOperation", .run = get_operation},

@@ -26,6 +26,8 @@ static const struct {
     {"listOperations", SCOPE_LIST},
     {"listFailedCompensations", SCOPE_LIST},
     {"exportOperations", SCOPE_LIST},
+    {"searchLedger", SCOPE_LIST},
+    {"exportLedger", SCOPE_LIST},
     {"listSignals", SCOPE_LIST},
     {"listUnclaimedEvents", SCOPE_LIST},
     {"listApprovals", SCOPE_LIST},

@@ -15,6 +15,7 @@ const struct db_call query_run_details = DB_CALL("admin_run_details", params, co
 const struct db_call query_lookup = DB_CALL("admin_lookup", params, columns, DB_READ);
 const struct db_call query_find_operations =
     DB_CALL("admin_find_operations", params, columns, DB_READ);
+const struct db_call query_ledger = DB_CALL("admin_ledger", params, columns, DB_READ);
 const struct db_call query_disk_use = DB_CALL("admin_disk_use", params, columns, DB_READ);
 const struct db_call query_queues = DB_CALL("admin_queues", params, columns, DB_READ);
 const struct db_call query_rollups = DB_CALL("admin_rollups", params, columns, DB_READ);

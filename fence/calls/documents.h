@@ -21,6 +21,7 @@ extern const struct db_call record_intake, query_intake, query_backlog, query_mo
 extern const struct db_call query_failover, record_lost, apply_lost, compare_lost, record_topics;
 extern const struct db_call set_failover_mode, query_losses, dismiss_losses;
 extern const struct db_call query_find_operations, query_disk_use, query_queues, query_outages;
+extern const struct db_call query_ledger;
 extern const struct db_call query_health, query_installation, record_replay;
 extern const struct db_call declare_sources;
 extern const struct db_call query_refused_statistics, relay_bookmark;

@@ -39,7 +39,8 @@ static void print_story(const struct admin_reply *r)
     static const struct {
         const char *member, *label;
     } lines[] = {
-        {"status", "status"},
+        {"replaced_by", "corrected in"},
+        {"adopted_from", "result reused from"},
         {"running_until", "running, at most until"},
         {"approval", "approval"},
         {"approval_expires_at", "approval times out"},
@@ -64,14 +65,21 @@ static void print_story(const struct admin_reply *r)
         {"request_digest", "request digest"},
         {"compensates", "compensates"},
         {"undo", "undo method"},
-        {"undo_state", "undo status"},
+        {"undo_tool", "undo tool"},
+        {"undo_status", "undo status"},
         {"undone_by", "undone by"},
         {"result", "result"},
     };
     print_plain(json_text(json_get(story, "operation_id")));
     putchar('\n');
+    // A registered undo is stored as a succeeded call of a built-in tool, which would mislead.
+    bool is_undo = strcmp(field_text(story, "tool_name"), "holdfast.undo") == 0;
+    print_member(story, is_undo ? "undo_status" : "status", "status", arena);
     for (size_t i = 0; i < COUNT_OF(lines); i++)
-        print_member(story, lines[i].member, lines[i].label, arena);
+        if (!is_undo || strcmp(lines[i].member, "undo_status") != 0)
+            print_member(story, lines[i].member, lines[i].label, arena);
+    if (json_get(story, "undo_status") == NULL && strcmp(field_text(story, "status"), "failed_final") != 0)
+        print_member(story, "undo_state", "undo status", arena);
     struct span key = r->note;
     printf("  %-22s ", "key at the remote");
     print_plain(span_is_null(key) ? SPAN_LIT("(a hash: its key_secret is not declared here)")

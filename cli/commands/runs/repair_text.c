@@ -81,16 +81,25 @@ static const char *state_text(const struct json_value *call)
                                             : field_text(call, "state");
 }
 
+static void add_call_name(struct text *t, const struct json_value *call)
+{
+    text_add_str(t, "    ");
+    add_name(t, call, "step_id");
+    if (json_get(call, "entity") != NULL)
+        text_addf(t, " (entity %s)", field_text(call, "entity"));
+    else if (is(call, "tool_name", "holdfast.undo"))
+        text_addf(t, " (undo with tool %s)", field_text(call, "compensate_tool"));
+    else
+        text_addf(t, " (tool %s)", field_text(call, "tool_name"));
+    text_add_str(t, " of task ");
+    add_name(t, call, "task_id");
+}
+
 static void rollback_calls_text(const struct json_value *rollback, struct text *t)
 {
     const struct json_value *calls = json_get(rollback, "calls");
     for (struct json_iter it = json_iter(calls); json_next(&it);) {
-        text_add_str(t, "    ");
-        add_name(t, it.value, "step_id");
-        bool is_event = json_get(it.value, "entity") != NULL;
-        text_addf(t, " (%s %s) of task ", is_event ? "entity" : "tool",
-                  field_text(it.value, is_event ? "entity" : "tool_name"));
-        add_name(t, it.value, "task_id");
+        add_call_name(t, it.value);
         text_addf(t, ": %s%s\n", state_text(it.value),
                   json_bool(json_get(it.value, "unconfirmed")) ? ", unconfirmed" : "");
     }
@@ -132,6 +141,29 @@ static void add_rollback(struct text *t, const struct json_value *rollback)
         if (*field_text(waiting, lines[i]) != '\0')
             text_addf(t, "  %-10s %s\n", "", field_text(waiting, lines[i]));
     rollback_calls_text(rollback, t);
+}
+
+static void add_standing(struct text *t, const struct json_value *run)
+{
+    const struct json_value *standing = json_get(run, "standing");
+    const char *id = field_text(run, "run_id");
+    if (standing == NULL)
+        return;
+    if (json_get(standing, "uncounted") != NULL) {
+        text_addf(t, "  %-10s not rolled back; to list them, use holdfast rollback %s --dry-run\n",
+                  "effects", id);
+        return;
+    }
+    text_addf(t, "  %-10s these stand; the run was not rolled back\n", "effects");
+    for (struct json_iter it = json_iter(json_get(standing, "calls")); json_next(&it);) {
+        add_call_name(t, it.value);
+        if (is(it.value, "state", "pending"))
+            text_addf(t, ": a rollback would send %s\n", field_text(it.value, "compensate_tool"));
+        else
+            text_addf(t, ": %s\n", state_text(it.value));
+    }
+    if (json_bool(json_get(standing, "can_roll_back")))
+        text_addf(t, "  %-10s Undo them with holdfast rollback %s --reason TEXT\n", "", id);
 }
 
 static void add_left_over(struct text *t, const struct json_value *run)
@@ -179,6 +211,7 @@ void repairs_text(const struct json_value *run, struct arena *arena, struct text
         steps_text(steps, false, arena, t);
     if (json_is(json_get(run, "rollback"), JSON_OBJECT))
         add_rollback(t, json_get(run, "rollback"));
+    add_standing(t, run);
     add_left_over(t, run);
 }
 
@@ -273,6 +306,34 @@ void print_retry_preview(const struct admin_reply *r)
     print_safely(stdout, text_span(&t).p);
 }
 
+static void add_undos(struct text *t, const struct json_value *undos, const char *verb)
+{
+    for (struct json_iter it = json_iter(undos); json_next(&it);) {
+        const char *tool = field_text(it.value, "compensate_tool");
+        text_addf(t, "  %s undo: ", verb);
+        add_name(t, it.value, "step_id");
+        text_addf(t, " (tool %s) of task ",
+                  *tool != '\0' ? tool : field_text(it.value, "tool_name"));
+        add_name(t, it.value, "task_id");
+        text_add_str(t, is(it.value, "state", "unsettled")
+                            ? ", if the call succeeds and has an undo\n"
+                            : "\n");
+    }
+}
+
+// What the cancellation of a child does to its parent.
+static void add_parent(struct text *t, const struct json_value *parent)
+{
+    if (parent == NULL)
+        return;
+    text_add_str(t, "  its parent ");
+    add_name(t, parent, "task_id");
+    text_add_str(t, " would fail, unless its code handles the cancellation\n");
+    if (!json_is(json_get(parent, "undos"), JSON_ARRAY))
+        text_add_str(t, "  that failure may start undos; the parent has too many calls to list\n");
+    add_undos(t, json_get(parent, "undos"), "that failure would start");
+}
+
 static void print_calls(const struct admin_reply *r, const char *accepted)
 {
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
@@ -287,6 +348,7 @@ static void print_calls(const struct admin_reply *r, const char *accepted)
         json_get(rollback, "lost_calls") == NULL && json_get(rollback, "uncounted") == NULL)
         text_add_str(&t, "    no call has had an effect\n");
     rollback_calls_text(rollback, &t);
+    add_parent(&t, json_get(r->value, "parent"));
     print_safely(stdout, text_span(&t).p);
 }
 
@@ -305,16 +367,7 @@ void print_rollback_preview(const struct admin_reply *r)
 void print_undos(const struct json_value *cancellation, const char *verb)
 {
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
-    for (struct json_iter it = json_iter(json_get(cancellation, "undos")); json_next(&it);) {
-        const char *tool = field_text(it.value, "compensate_tool");
-        text_addf(&t, "  %s undo: ", verb);
-        add_name(&t, it.value, "step_id");
-        text_addf(&t, " (tool %s) of task ",
-                  *tool != '\0' ? tool : field_text(it.value, "tool_name"));
-        add_name(&t, it.value, "task_id");
-        text_add_str(&t, is(it.value, "state", "unsettled")
-                             ? ", if the call succeeds and has an undo\n"
-                             : "\n");
-    }
+    add_undos(&t, json_get(cancellation, "undos"), verb);
+    add_parent(&t, json_get(cancellation, "parent"));
     print_safely(stdout, text_span(&t).p);
 }

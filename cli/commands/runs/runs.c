@@ -20,6 +20,36 @@ static bool was_applied(const struct json_value *run)
            outcome_class(outcome) == CLASS_DONE;
 }
 
+static void print_rollback_state(const struct json_value *run)
+{
+    const char *rollback = field_text(run, "rollback");
+    const struct json_value *counts = json_get(run, "rollback_counts");
+    long long undone = field_integer(counts, "undone"), kept = field_integer(counts, "kept");
+    if (counts != NULL && undone == 0)
+        printf("  (its rollback undid nothing; calls that stand: %lld)", kept);
+    else if (kept > 0)
+        printf("  (partly rolled back; calls that stand: %lld)", kept);
+    else if (*rollback != '\0')
+        printf("  (%s)", strcmp(rollback, "ended") == 0       ? "rolled back"
+                         : strcmp(rollback, "child") == 0     ? "a child was rolled back"
+                         : strcmp(rollback, "recovered") == 0 ? "succeeded after a rollback"
+                                                              : "being rolled back");
+}
+
+// What the cancellation of a child does to its parent.
+static void print_parent(const struct json_value *parent)
+{
+    const struct json_value *undos = json_get(parent, "undos");
+    if (parent == NULL)
+        return;
+    (void)fputs("  (may fail its parent ", stdout);
+    print_safely(stdout, field_text(parent, "task_id"));
+    if (json_is(undos, JSON_ARRAY))
+        printf("; further undos: %zu)", json_count(undos));
+    else
+        (void)fputs(", and start its undos)", stdout);
+}
+
 static void print_run(const struct invocation *inv, const struct json_value *run, long index)
 {
     if (invocation_flag(inv, "json")) {
@@ -40,14 +70,10 @@ static void print_run(const struct invocation *inv, const struct json_value *run
     if (*field_text(run, "stop") != '\0')
         printf("  (%s)",
                span_eq_text(value_text(run, "stop"), "stopped") ? "stops its key" : "skipped");
-    const char *rollback = field_text(run, "rollback");
-    if (*rollback != '\0')
-        printf("  (%s)", strcmp(rollback, "ended") == 0       ? "rolled back"
-                         : strcmp(rollback, "child") == 0     ? "a child was rolled back"
-                         : strcmp(rollback, "recovered") == 0 ? "succeeded after a rollback"
-                                                              : "being rolled back");
+    print_rollback_state(run);
     if (field_integer(run, "undos") > 0)
         printf("  (undos: %lld)", field_integer(run, "undos"));
+    print_parent(json_get(run, "parent"));
     if (!was_applied(run))
         print_field("  refused: ", run, "outcome");
     print_field("  would be refused: ", run, "refusal");

@@ -1,4 +1,5 @@
 // holdfast show: a task's or a run's story.
+#include "admin/ledger.h"
 #include "admin/queries.h"
 #include "cli/commands.h"
 #include "cli/commands/runs/story_text.h"
@@ -22,6 +23,7 @@ int command_show(struct invocation *inv)
         say_error("use --json", "the history cannot be shown: %.*s", SPAN_ARG(reply.note));
         return EXIT_CANNOT_RUN;
     }
+    reply = admin_with_requests(&a, reply);
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     story_text(reply.value, a.arena, &t);
     for (struct json_iter it = json_iter(json_get(reply.value, "outages")); json_next(&it);)

@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "base/outcome.h"
+#include "cli/commands/runs/call_text.h"
 #include "cli/commands/runs/repair_text.h"
 #include "cli/commands/runs/run_state.h"
 #include "config/config.h"
-#include "schemas/messages/failure_group.h"
 #include "schemas/messages/message.h"
 
 enum { TIME_SHOWN = 23 }; // "2026-12-01T06:51:21.820" of the server's rendering
@@ -135,140 +135,6 @@ static void add_builds(struct text *t, const struct json_value *run)
     }
     if (several)
         text_addf(t, "  builds\n%s", lines.p);
-}
-
-static void add_evidence(struct text *t, const struct json_value *operation, struct arena *arena)
-{
-    struct json_iter it = json_iter(json_get(operation, "evidence"));
-    while (json_next(&it)) {
-        text_add_str(t, "      ");
-        add_time(t, text_of(it.value, "at"));
-        text_addf(t, "  %-12.*s", SPAN_ARG(text_of(it.value, "kind")));
-        if (has(it.value, "attempt"))
-            text_addf(t, " attempt %lld", number_of(it.value, "attempt"));
-        if (has(it.value, "dispatch_owner")) {
-            text_add_str(t, " by ");
-            add_text(t, text_of(it.value, "dispatch_owner"));
-        }
-        const struct json_value *detail = json_get(it.value, "detail");
-        if (json_count(detail) > 0) {
-            text_add_str(t, "  ");
-            text_add_span(t, json_write(detail, arena));
-        }
-        text_add_char(t, '\n');
-    }
-}
-
-// The latest explanation in the evidence of an unknown operation.
-static void add_cause(struct text *t, const struct json_value *operation)
-{
-    const struct json_value *last = NULL;
-    for (struct json_iter it = json_iter(json_get(operation, "evidence")); json_next(&it);) {
-        const struct json_value *evidence = json_get(json_get(it.value, "detail"), "evidence");
-        if (has(evidence, "why") || has(evidence, "detail"))
-            last = evidence;
-    }
-    if (last == NULL)
-        return;
-    text_add_str(t, "      cause: ");
-    add_text(t, text_of(last, "why"));
-    text_add_str(t, has(last, "why") && has(last, "detail") ? ": " : "");
-    add_text(t, text_of(last, "detail"));
-    text_add_char(t, '\n');
-}
-
-static bool is_child(const struct json_value *operation)
-{
-    return span_eq_text(text_of(operation, "tool_name"), "holdfast.task");
-}
-
-// A child has the states of a run.
-static const char *state_of(const char *status, bool of_child)
-{
-    return !of_child                             ? status
-           : strcmp(status, "failed_final") == 0 ? "failed"
-           : strcmp(status, "dispatching") == 0  ? "running"
-           : strcmp(status, "prepared") == 0     ? "queued"
-                                                 : status;
-}
-
-static void add_operation(struct text *t, const struct json_value *o, struct arena *arena)
-{
-    long long sent = number_of(o, "attempts") - number_of(o, "attempts_not_sent");
-    bool running = json_bool(json_get(o, "running"));
-    text_addf(t, "    %.*s (version %lld), tool %.*s: %s", SPAN_ARG(text_of(o, "step_id")),
-              number_of(o, "effect_version"), SPAN_ARG(text_of(o, "tool_name")),
-              running ? "running" : state_of(text_of(o, "status").p, is_child(o)));
-    if (has(o, "approval"))
-        text_addf(t, ", approval %s", text_of(o, "approval").p);
-    if (has(o, "adopted_from"))
-        text_addf(t, ", result reused from %.*s", SPAN_ARG(text_of(o, "adopted_from")));
-    else if (span_eq_text(text_of(o, "tool_name"), "holdfast.undo"))
-        text_add_str(t, ", which means that the undo is registered");
-    else if (sent == 0)
-        text_add_str(t, ", never sent");
-    else
-        text_addf(t, ", %ssent %lld time%s",
-                  sent == 1 && (running || span_eq_text(text_of(o, "status"), "succeeded"))
-                      ? ""
-                      : "may have been ",
-                  sent, sent == 1 ? "" : "s");
-    if (has(o, "remote_id")) {
-        text_add_str(t, ", remote id ");
-        add_text(t, text_of(o, "remote_id"));
-    }
-    text_addf(t, "\n      id %.*s, capability %.*s\n", SPAN_ARG(text_of(o, "operation_id")),
-              SPAN_ARG(text_of(o, "capability")));
-    if (span_eq_text(text_of(o, "status"), "unknown") && !running)
-        add_cause(t, o);
-    if (is_child(o) && span_eq_text(text_of(o, "status"), "failed_final") && has(o, "result")) {
-        text_add_str(t, "      cause: ");
-        const struct json_value *error = failure_summary_of(json_get(o, "result"), arena);
-        add_text(t, text_of(error, text_of(error, "message").n > 0 ? "message" : "reason"));
-        text_add_char(t, '\n');
-    }
-    add_evidence(t, o, arena);
-}
-
-static const char *const statuses_by_urgency[] = {
-    "unknown", "failed_final", "running", "dispatching", "prepared", "cancelled", "succeeded"};
-
-// If the children or the calls are shortened, counts them and returns true.
-static bool add_counts(struct text *t, const struct json_value *run, bool children)
-{
-    const char *list = children ? "children" : "calls";
-    const struct json_value *counts = json_get(json_get(run, "operation_counts"), list);
-    long long total = 0, shown = 0;
-    for (struct json_iter it = json_iter(counts); json_next(&it);)
-        total += (long long)json_number(it.value);
-    for (struct json_iter it = json_iter(json_get(run, "operations")); json_next(&it);)
-        shown += is_child(it.value) == children;
-    if (shown >= total)
-        return false;
-    text_addf(t, "  %-10s %lld", list, total);
-    const char *separator = ":";
-    for (size_t i = 0; i < COUNT_OF(statuses_by_urgency); i++)
-        if (has(counts, statuses_by_urgency[i])) {
-            text_addf(t, "%s %lld %s", separator, number_of(counts, statuses_by_urgency[i]),
-                      state_of(statuses_by_urgency[i], children));
-            separator = ",";
-        }
-    text_addf(t, "\n  %-10s %lld are shown; for all, use holdfast %s %s\n", "", shown,
-              children ? "list --parent" : "show --all", text_of(run, "run_id").p);
-    return true;
-}
-
-static void add_operations(struct text *t, const struct json_value *run, struct arena *arena)
-{
-    const struct json_value *operations = json_get(run, "operations");
-    bool shortened = add_counts(t, run, true);
-    shortened |= add_counts(t, run, false);
-    if (json_count(operations) > 0)
-        text_addf(t, "  operations%s\n", shortened ? ", failed and open ones first" : "");
-    for (size_t i = 0; i < (shortened ? COUNT_OF(statuses_by_urgency) : 1); i++)
-        for (struct json_iter it = json_iter(operations); json_next(&it);)
-            if (!shortened || span_eq_text(text_of(it.value, "status"), statuses_by_urgency[i]))
-                add_operation(t, it.value, arena);
 }
 
 static void add_refusals(struct text *t, const struct json_value *run)
@@ -419,7 +285,7 @@ static void add_run(struct text *t, const struct json_value *run, struct span no
     add_history(t, run, arena);
     add_builds(t, run);
     repairs_text(run, arena, t);
-    add_operations(t, run, arena);
+    calls_text(run, arena, t);
     add_refusals(t, run);
 }
 

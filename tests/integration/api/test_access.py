@@ -25,6 +25,7 @@ SCHEDULE = {"cron": "0 0 29 2 *", "handler": "job", "input": {"card": "4111", "r
 OBJECTS = ("{run_id}", "{operation_id}", "{task_id}", "/schedules/{name}", "/entities/{name}")
 LISTS = {"listRuns", "listFailures", "listOperations", "listFailedCompensations", "exportOperations", "listSchedules"}
 LISTS |= {"listSignals", "listUnclaimedEvents", "listApprovals", "listQueues", "listOverrides"}
+LISTS |= {"searchLedger", "exportLedger"}
 BULK = {"bulkCancel", "bulkRetry", "bulkResolve", "bulkSkip", "bulkApprove", "bulkDeny"}
 RECORDS = {"submitTask", "uploadRecord"}
 

@@ -1,0 +1,80 @@
+// holdfast op search.
+#include <errno.h>
+#include <string.h>
+
+#include "admin/ledger.h"
+#include "admin/value.h"
+#include "cli/commands.h"
+#include "cli/commands/filter.h"
+#include "cli/commands/pager.h"
+#include "cli/commands/runs/call_text.h"
+#include "cli/terminal.h"
+
+enum { VALUE_SHOWN = 200 };
+
+static void add_value(struct text *t, const struct json_value *call, const char *field,
+                      struct arena *arena)
+{
+    const struct json_value *value = json_get(call, field);
+    if (json_kind(value) != JSON_NULL)
+        text_addf(t, "    %-8s %s\n", field, admin_short_json(value, VALUE_SHOWN, arena).p);
+}
+
+static void print_call([[maybe_unused]] const struct invocation *inv, const struct json_value *call,
+                       long index)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    if (index == 0)
+        text_addf(&t, "%-19s  %-16s  %-11s  %-6s  %-10s  TASK\n", "ATTEMPTED (UTC)", "TOOL",
+                  "STATUS", "UNDONE", "TENANT");
+    const char *status = field_text(call, "status");
+    bool succeeded = strcmp(status, "succeeded") == 0;
+    if (json_bool(json_get(call, "running")))
+        status = "running";
+    else if (strcmp(status, "failed_final") == 0)
+        status = "failed";
+    const char *undone = json_bool(json_get(call, "undone")) ? "yes" : "no";
+    text_addf(&t, "%.19s  %-16s  %-11s  %-6s  %-10s  %s\n", field_text(call, "attempted_at"),
+              field_line(call, "tool_name", arena), status, succeeded ? undone : "-",
+              field_text(call, "tenant_id"), field_line(call, "task_id", arena));
+    add_value(&t, call, "request", arena);
+    add_value(&t, call, "result", arena);
+    if (json_get(call, "undo_status") != NULL)
+        text_addf(&t, "    %-8s %s: %s\n", "undo", field_line(call, "undo_tool", arena),
+                  undo_status_text(call));
+    if (*field_text(call, "compensates") != '\0')
+        text_addf(&t, "    %-8s %s\n", "undoes", field_text(call, "compensates"));
+    text_addf(&t, "    %-8s %s\n", "id", field_text(call, "operation_id"));
+    print_safely(stdout, text_span(&t).p);
+}
+
+static int print_csv(const struct invocation *inv, struct admin *a, const struct json_value *filter)
+{
+    a->any_server = true;
+    struct admin_reply reply = admin_ledger_export(a, filter);
+    if (reply.error != NULL)
+        return session_finish(inv, reply, NULL);
+    FILE *out = terminal_data_output();
+    if (fwrite(reply.json.p, 1, reply.json.n, out) != reply.json.n || fflush(out) != 0) {
+        say_error(NULL, "standard output: %s", strerror(errno));
+        return EXIT_CANNOT_RUN;
+    }
+    (void)fprintf(stderr, "%lld exported\n", field_integer(reply.value, "total"));
+    return EXIT_HOLDS;
+}
+
+int command_op_search(struct invocation *inv)
+{
+    bool as_csv = invocation_flag(inv, "csv");
+    if (as_csv && (invocation_flag(inv, "json") || invocation_flag(inv, "limit")))
+        return say_usage(inv, "--csv writes every match, so omit --json and --limit");
+    struct admin a CLEANUP(admin_close) = {0};
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    const struct json_value *filter = filter_read(inv, &a);
+    if (filter == NULL)
+        return EXIT_CANNOT_RUN;
+    return as_csv ? print_csv(inv, &a, filter)
+                  : pager_list(inv, &a, admin_ledger, filter, print_call, "no call matches");
+}
