@@ -46,6 +46,19 @@ function refusals(refused) {
 /** A bulk retry leaves these out unless its filter selects them. @param {Record<string, unknown>} filter @param {AbortSignal} closed */
 const rolledBackRuns = (filter, closed) => preview("retry", { filter: { ...filter, rolled_back: true } }, closed, () => {}, false);
 
+/** What the cancellation of children does to their parents. @param {BulkRun[]} runs */
+function parentsText(runs) {
+  const parents = runs.flatMap(({ parent }) => parent ?? []);
+  if (!parents.length) return "";
+  const tasks = new Set(parents.map(({ task_id }) => task_id));
+  const undos = new Set(parents.flatMap((parent) => parent.undos ?? []).map(({ operation_id }) => operation_id));
+  const who = tasks.size === 1 ? `The parent ${parents[0].task_id} fails, unless it handles` : `${count(tasks.size)} parents fail, unless they handle`;
+  const further = parents.some((parent) => !parent.undos)
+    ? " That may start further undos."
+    : undos.size > 0 && ` That starts ${tasks.size === runs.length ? "" : "up to "}${plural(undos.size, "further undo")}.`;
+  return ` ${who} the cancellation.${further || ""}`;
+}
+
 /** @param {keyof typeof PAST} verb @param {import("./filters.js").Filter} selection @returns {import("./actions.js").Dialog} */
 function bulkDialog(verb, selection) {
   const past = PAST[verb];
@@ -98,7 +111,7 @@ function bulkDialog(verb, selection) {
     const others = leftOut > 0 && !chosen().rolled_back ? ` Left out because of a rollback: ${plural(leftOut, "run")}.` : "";
     const refused = runs.filter((run) => run.refusal);
     for (const { refusal } of refused) overrides.reveal(refusal);
-    patch(text, [`${plural(runs.length - refused.length, "run")} will be ${past}.${undone}${others} ${rule}`, names(runs), refusals(refused)]);
+    patch(text, [`${plural(runs.length - refused.length, "run")} will be ${past}.${undone}${parentsText(runs)}${others} ${rule}`, names(runs), refusals(refused)]);
     return runs.length > 0;
   }
 

@@ -27,10 +27,6 @@ export const toneOf = (status) => TONES[status] ?? "neutral";
 export const badge = (status, tone = toneOf(status)) =>
   h("span.badge", { class: tone }, status === "failed_final" ? "Failed" : capitalize(words(status)));
 
-/** @param {{status: string, approval?: string | null, running?: boolean}} call */
-export const callBadge = ({ status, approval, running }) =>
-  status === "prepared" && approval === "pending" ? badge("needs approval", "wait") : badge(running ? "running" : status);
-
 /** The same word as run_state() of the commands. @param {RunState & Partial<Pick<Run, "waiting">>} run */
 const runState = (run) =>
   run.failing ? "failing" : run.waiting?.reason === "approval" ? "needs approval" : (CONDITIONS[run.condition] ?? run.status);

@@ -1,4 +1,5 @@
 // Reconstructs the epochs and events of a run from its stored history. Times are Unix milliseconds.
+import { verdictText } from "./calls.js";
 import { capitalize, words } from "./format.js";
 
 /**
@@ -147,12 +148,16 @@ export function eventsOf(task, run) {
     add(at, `Step ${words(status)}: ${name}`, build && `build ${build}`, status === "succeeded" ? "good" : "bad");
   const nameOf = callNames(run);
   for (const call of run.operations) {
-    for (const item of call.evidence) add(item.at, `${describeEvidence(item)}: ${nameOf(call)}`, item.dispatch_owner ?? item.detail?.who);
+    for (const item of call.evidence) {
+      const decision = item.detail?.who && [verdictText(item), item.detail.why].filter(Boolean).join(". ");
+      const text = `${describeEvidence(item)}: ${nameOf(call)}${decision ? ` (${decision})` : ""}`;
+      add(item.at, text, item.dispatch_owner ?? item.detail?.who);
+    }
   }
   const final = finalEntry(run);
   if (final) {
-    const text = [`Run ${final.kind}`, final.detail?.reason].filter(Boolean).join(": ");
-    add(final.at, text, final.owner, { succeeded: "good", failed: "bad" }[final.kind]);
+    const text = [`Run ${final.kind}`, final.kind === "cancelled" ? final.detail?.detail : final.detail?.reason].filter(Boolean).join(": ");
+    add(final.at, text, final.detail?.by ?? final.owner, { succeeded: "good", failed: "bad" }[final.kind]);
   }
   return events.sort((a, b) => a.at - b.at);
 }

@@ -2,6 +2,7 @@
 import { action, checkbox } from "./actions.js";
 import { adviceOf, localTimes } from "./advice.js";
 import { path, post } from "./api.js";
+import { isUndo } from "./calls.js";
 import { badge, block, card, errorNotice, here, json, link, notice, operationUrl, small, table, taskUrl, time } from "./components.js";
 import { h, patch } from "./dom.js";
 import { clock, count, duration, plural } from "./format.js";
@@ -51,7 +52,7 @@ export function stepsCard(route, run) {
 }
 
 /** @param {RollbackCall} call */
-function keptBecause({ state, tool_name, compensate_tool, entity }) {
+export function keptBecause({ state, tool_name, compensate_tool, entity }) {
   if (state !== "kept") return null;
   if (entity) return "the event has no undo";
   if (tool_name === "holdfast.task") return "a detached child";
@@ -65,17 +66,18 @@ const olderCalls = ({ total, calls }) => total > calls.length && h("p.note", {},
 export function rollbackCard(task, run) {
   const { rollback } = run;
   if (!rollback) return null;
-  const { waiting, ended_at, undone, total, by, reason } = rollback;
+  const { waiting, ended_at, undone, kept, total, by, reason } = rollback;
   const stuck = waiting && ["unknown_operation", "compensation_failed", "gate"].includes(waiting.reason);
   const rows = table(rollback.calls, {
     Name: (call) => link(operationUrl(call), call.step_id),
     State: (call) => [badge(...STATES[call.state]), " ", small(keptBecause(call) ?? (call.unconfirmed ? "unconfirmed" : null))],
-    Tool: (call) => call.tool_name,
+    Tool: (call) => (isUndo(call) ? small("a registered undo") : call.tool_name),
     "Undone by": (call) => call.compensate_tool,
     Task: ({ task_id }) => (task_id === task.task_id ? "this task" : link(taskUrl({ ...task, task_id }), "child")),
   });
   const progress = `${count(undone)} of ${plural(total, "call")} undone`;
-  const title = `${ended_at ? "Rolled back" : stuck ? "The rollback is waiting" : "Rolling back"}: ${progress}.`;
+  const ending = undone === 0 ? "The rollback undid nothing" : kept > 0 ? "Partly rolled back" : "Rolled back";
+  const title = `${ended_at ? ending : stuck ? "The rollback is waiting" : "Rolling back"}: ${progress}.`;
   const own = { resend: () => rollbackAction(task, run) };
   const text = waiting ? [localTimes(waiting.message), " ", adviceOf(waiting, own)] : [by && `Requested by ${by}`, reason].filter(Boolean).join(": ");
   return [
@@ -124,6 +126,17 @@ function rollbackPreview(rollback) {
   ];
 }
 
+/** What the cancellation of a child does to its parent. @param {CancelledParent} parent */
+function parentPreview({ task_id, undos }) {
+  const title = `Its parent ${task_id} fails, unless its code handles the cancellation.`;
+  if (!undos) return notice("warn", title, "That failure may start undos. The parent has too many calls to list them.");
+  return [notice("warn", title), undos.length > 0 && undoList("The parent's failure starts these undos", undos)];
+}
+
+/** @param {string} title @param {RollbackCall[]} undos */
+const undoList = (title, undos) =>
+  previewList(title, undos.map((call) => [`${call.step_id} `, small(call.compensate_tool ?? "if the call succeeds and has one")]));
+
 export const noUndoChoice = () => checkbox("Start no undo", "no_undo", "The effects remain, including those of children.");
 
 /** The choices of the cancel dialog, with a preview of what each undoes. @param {Run} run */
@@ -131,14 +144,15 @@ export function rollbackChoice(run) {
   const preview = h("div.preview", { role: "status" });
   const boxes = [checkbox("Roll back", "rollback", "Compensate the calls that succeeded, newest first, including those of children."), noUndoChoice()];
   const inputs = boxes.map((box) => /** @type {HTMLInputElement} */ (box.querySelector("input")));
-  const undoList = (/** @type {RollbackCall[]} */ undos) =>
-    previewList("Starts these undos", undos.map((call) => [`${call.step_id} `, small(call.compensate_tool ?? "if the call succeeds and has one")]));
   let latest = 0;
   async function refresh() {
     const turn = ++latest;
-    /** @type {Promise<{rollback?: RollbackSummary, undos: RollbackCall[]}>} */
+    /** @type {Promise<{rollback?: RollbackSummary, undos: RollbackCall[], parent?: CancelledParent}>} */
     const request = post(path`/runs/${run.run_id}/cancel`, { ...PREVIEW, ...Object.fromEntries(inputs.map(({ name, checked }) => [name, checked])) });
-    const content = await request.then(({ rollback, undos }) => (rollback ? rollbackPreview(rollback) : undoList(undos)), errorNotice);
+    const content = await request.then(
+      ({ rollback, undos, parent }) => [rollback ? rollbackPreview(rollback) : undoList("Starts these undos", undos), parent && parentPreview(parent)],
+      errorNotice,
+    );
     if (turn === latest) patch(preview, content);
   }
   for (const input of inputs)
@@ -161,7 +175,7 @@ export function rollbackAction(task, run) {
       danger: true,
       run: (values) => post(url, { ...values, resend: true }).then(() => "The rollback continues."),
     }));
-  const done = run.rollback && !(run.rollback.ended_at && run.rollback.undone + run.rollback.kept < run.rollback.total);
+  const done = run.rollback && !run.standing && !(run.rollback.ended_at && run.rollback.undone + run.rollback.kept < run.rollback.total);
   if (done || !task.runs.some(({ operations }) => operations.length > 0)) return null;
   return action("Roll back", () => {
     const preview = h("div.preview", { role: "status" }, "Loading the preview…");

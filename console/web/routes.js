@@ -4,6 +4,7 @@ import { deadLetterPage, deadLettersPage } from "./pages/dead-letters.js";
 import { entitiesPage } from "./pages/entities.js";
 import { failuresPage } from "./pages/failures.js";
 import { gatePage } from "./pages/gate.js";
+import { ledgerPage } from "./pages/ledger.js";
 import { operationPage, operationsPage } from "./pages/operations.js";
 import { overviewPage } from "./pages/overview.js";
 import { queuesPage } from "./pages/queues.js";
@@ -45,6 +46,15 @@ export const SECTIONS = [
     index: rollupsPage("tool"),
     item: rollupPage("tool"),
     refreshMs: 10000,
+    byTenant: true,
+  },
+  {
+    path: "ledger",
+    name: "Ledger",
+    icon: "M5 2h10v16l-2.5-2-2.5 2-2.5-2-2.5 2zM8 7h4M8 11h4",
+    index: ledgerPage,
+    item: operationPage,
+    refreshMs: 15000,
     byTenant: true,
   },
   { path: "approvals", name: "Approvals", icon: "M10 2l7 3v5c0 4-3 7-7 8-4-1-7-4-7-8V5zM7 10l2 2 4-4", index: approvalsPage, byTenant: true },

@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { count } from "./format.js";
 
 /** Statuses that are not listed are open. */
-const URGENCY = { unknown: 0, failed: 1, failed_final: 1, attempt_failed: 1, set_aside: 1, cancelled: 3, succeeded: 4, consumed: 4 };
+const URGENCY = { unknown: 0, failed: 1, failed_final: 1, attempt_failed: 1, set_aside: 1, cancelled: 3, succeeded: 4, consumed: 4, undos: 5 };
 
 /** @param {string} status */
 export const urgencyOf = (status) => URGENCY[/** @type {keyof typeof URGENCY} */ (status)] ?? 2;

@@ -1,5 +1,6 @@
 // The run timeline: one lane for each epoch, with the calls that it registered and its refused writes.
-import { card, link, operationUrl, small, taskUrl, toneOf } from "./components.js";
+import { callState, isUndo, toolOf } from "./calls.js";
+import { card, link, operationUrl, small, taskUrl } from "./components.js";
 import { h } from "./dom.js";
 import { capitalize, duration, roundUp, unitOf, words } from "./format.js";
 import { callNames, describeCause, describeRefusal, epochsOf, finalEntry, signalsOf } from "./history.js";
@@ -51,7 +52,12 @@ function stepRow({ name, at, status, duration_ms }) {
 function operationRow(task, operation, name) {
   const { evidence, tool_name, remote_id } = operation;
   const status = operation.running ? "running" : operation.status;
+  const { label, tone } = callState(operation);
   const created = Date.parse(operation.created_at);
+  if (isUndo(operation)) {
+    const marks = [{ style: `instant ${tone}`, from: created, text: capitalize(label) }];
+    return { name: link(operationUrl(operation), name), note: toolOf(operation), status, marks };
+  }
   const end = Date.parse(["prepared", "dispatching", "running", "unknown"].includes(status) ? task.now : (operation.settled_at ?? operation.updated_at));
   const claims = evidence.filter(({ kind }) => kind === "claimed").map(({ at }) => Date.parse(at));
   const approval = evidence.find(({ kind }) => kind === "approved");
@@ -59,10 +65,11 @@ function operationRow(task, operation, name) {
   const starts = claims.length ? claims : operation.approval === "pending" ? [] : [queued];
   const waits = [{ style: LEGEND.Queued, from: queued, to: starts[0], text: "Queued" }].filter(({ from, to }) => to >= from);
   if (operation.approval) waits.unshift({ style: LEGEND.Waiting, from: created, to: queued, text: "Waiting for approval" });
+  const text = operation.adopted_from ? `${capitalize(label)} (reused)` : capitalize(label);
   const marks = starts.map((from, i) =>
     i + 1 < starts.length
       ? { style: "bar idle warn", from, to: starts[i + 1], text: `Attempt ${i + 1}` }
-      : { style: `bar ${toneOf(status)}`, from, to: end, text: capitalize(status.replace("_final", "")) },
+      : { style: `bar ${tone}`, from, to: end, text },
   );
   const isChild = tool_name === CHILD_TOOL;
   return {

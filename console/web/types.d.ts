@@ -147,7 +147,7 @@ interface RunState {
 }
 
 type ErrorSummary = { reason: string | null; step: string | null; message: string };
-type RunSummary = RunState & TaskReference & { is_last: boolean; rollback: "in_progress" | "ended" | "recovered" | "child" | null; ended_at: string | null; error: ErrorSummary | null };
+type RunSummary = RunState & TaskReference & { is_last: boolean; rollback_counts?: Record<"undone" | "kept", number>; rollback: "in_progress" | "ended" | "recovered" | "child" | null; ended_at: string | null; error: ErrorSummary | null };
 type FailureGroup = Record<"group" | "handler" | "first_at" | "last_at", string> & {
   error: ErrorSummary | null;
   count: number;
@@ -206,7 +206,7 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
     kind: string;
     epoch: number;
     owner: string | null;
-    detail: { after_ms?: number; reason?: string } | null;
+    detail: { after_ms?: number; reason?: string; detail?: string; by?: string } | null;
   }[];
   epochs: {
     epoch: number;
@@ -223,6 +223,7 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   steps_truncated?: boolean;
   steps_error?: string | null;
   rollback: Rollback | null;
+  standing?: { calls: RollbackCall[]; can_roll_back: boolean; uncounted?: true };
   operations: Operation[];
 }
 
@@ -246,7 +247,7 @@ type RollbackSummary = Record<"total" | "undone" | "kept", number> & { calls: Ro
 type Rollback = RollbackSummary & Record<"by" | "reason" | "ended_at", string | null> & Pick<Run, "waiting">;
 type PreviewItem = Record<"name" | "kind" | "note", string> & { operation_id?: string; undoable?: boolean };
 type Decidable = Pick<PreviewItem, "name" | "kind" | "undoable">;
-type BulkRun = TaskReference & { followed_by?: string; next_follower?: string; undos?: number; refusal?: string; after_cut?: Decidable[] };
+type BulkRun = TaskReference & { followed_by?: string; next_follower?: string; undos?: number; parent?: CancelledParent; refusal?: string; after_cut?: Decidable[] };
 type RetryPreview = Record<"reused" | "repeated", PreviewItem[]> &
   Record<"refusal" | "warning" | "resumes", string | null> & { replays: boolean; unsettled: string[]; signals: { signal: string }[] };
 
@@ -264,18 +265,38 @@ interface Evidence {
   kind: string;
   attempt: number | null;
   dispatch_owner: string | null;
-  detail: { who?: string; why?: string; verb?: string; verdict?: string; evidence?: { status?: number; detail?: string; reading?: string } } | null;
+  detail: { who?: string; why?: string; verb?: string; verdict?: string; effect?: string; evidence?: { status?: number; detail?: string; reading?: string } } | null;
 }
 
-interface Operation extends Record<
+type UndoStatus = "registered" | "not_needed" | "due" | "sent" | "done" | "refused" | "unconfirmed" | "kept";
+
+interface CallState extends Partial<Record<"undo_tool" | "undo_operation_id" | "replaced_by", string>> {
+  tool_name: string;
+  status: string;
+  running?: boolean;
+  approval?: string | null;
+  undo_status?: UndoStatus;
+}
+
+interface LedgerCall extends CallState, TaskReference, Record<"request" | "result", unknown> {
+  operation_id: string;
+  attempted_at: string;
+  labels: Record<string, unknown> | null;
+  compensates: string | null;
+}
+
+type CancelledParent = { task_id: string; run_id: string; undos: RollbackCall[] | null };
+
+interface Operation extends CallState, Record<
   "operation_id" | "step_id" | "tool_name" | "status" | "capability" | "created_at" | "updated_at",
   string
 > {
   revision: number;
   attempts: number;
   may_have_been_sent: boolean;
-  running?: boolean;
-  approval?: string | null;
+  adopted_from?: string | null;
+  compensates?: string | null;
+  short_request?: string;
   settled_at?: string | null;
   remote_id: string | null;
   result: unknown;
@@ -300,6 +321,7 @@ type EarlierEffect = Pick<Operation, "operation_id" | "step_id" | "tool_name"> &
 };
 
 type OperationSummary = TaskReference & Pick<Operation, "operation_id" | "tool_name" | "revision">;
+type FailedCompensation = OperationSummary & { step_id: string; undo_tool: string | null };
 type UnknownOperation = OperationSummary & {
   state: string;
   step_id: string;
@@ -311,7 +333,7 @@ type Resolution = Record<"matched" | "ambiguous" | "absent" | "other_rows" | "de
   code: string;
   items: (TaskReference & { match: string; line: number | null; verdict: string | null; note: string | null; warning?: string; result?: unknown })[];
 };
-type OperationDetail = Operation & UnknownOperation & Approval & { remote_key: string | null; run_status: string; declaration: { compensate_tool?: string }; undo_state: string | null };
+type OperationDetail = Operation & UnknownOperation & Approval & { remote_id_warning?: string; remote_key: string | null; run_status: string; declaration: { compensate_tool?: string }; undo_state: string | null };
 
 interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at" | "dismissed_at" | "replaced_by", string | null> {
   rejected_replays: number;

@@ -212,7 +212,7 @@ describe("repairs", () => {
     await stack.run("order-3", "failed");
     await press("Correct");
     await decide('{"id": "right"}');
-    await see("Corrected by oncall: the call succeeded.");
+    await see("Corrected by oncall: succeeded.");
     await inspect(page, "corrected");
     await page.getByRole("link", { name: "order-3", exact: true }).click();
     await press("Retry");

@@ -1,9 +1,9 @@
 import { action, field, jsonField, radios, toast } from "../actions.js";
 import { Problem, download, get, getExact, path, post, seesPayloads } from "../api.js";
 import { bulkResolveActions } from "../bulk-resolve.js";
+import { callBadge, isUndo, lastVerdict, toolOf, undoText, verdictText } from "../calls.js";
 import {
   badge,
-  callBadge,
   card,
   code,
   empty,
@@ -21,7 +21,7 @@ import {
 } from "../components.js";
 import { h } from "../dom.js";
 import { AGES, filterForm, filterOf, listQuery, selectFilter, shownFilter, textFilter } from "../filters.js";
-import { dateTime, words } from "../format.js";
+import { capitalize, dateTime, words } from "../format.js";
 import { describeEvidence } from "../history.js";
 import { approvalActions } from "./approvals.js";
 
@@ -31,6 +31,7 @@ const evidenceField = () => field("Evidence", "evidence", { required: true, maxl
 async function decide({ operation_id, revision }, verb, values) {
   /** @type {{ detail: string | null }} */
   const { detail } = await post(path`/operations/${operation_id}/${verb}`, { ...values, revision });
+  if (values.verdict === "succeeded" && detail) return `Recorded, but ${detail}.`;
   return values.verdict === "not_sent" && detail ? `Recorded, with a ${detail}.` : "Recorded the outcome.";
 }
 
@@ -49,7 +50,7 @@ const resolveDialog = (operation, verb = "Resolve") => ({
       ...(verb === "Resolve" && { not_sent: ["It was not executed", "It is sent again. Its worker must not be able to execute it any more."] }),
     }),
     jsonField("Result", "result", "The response that the run receives. Required for a success; may be null."),
-    field("Remote ID (optional)", "remote_id", { maxlength: 1000 }),
+    field("Remote ID (optional)", "remote_id", { maxlength: 1000 }, operation.remote_id_warning && `${capitalize(operation.remote_id_warning)}.`),
     evidenceField(),
   ],
   run(values) {
@@ -59,10 +60,10 @@ const resolveDialog = (operation, verb = "Resolve") => ({
   },
 });
 
-/** @param {OperationSummary} operation @returns {import("../actions.js").Dialog} */
+/** @param {FailedCompensation} operation @returns {import("../actions.js").Dialog} */
 const compensationDialog = (operation) => ({
   title: `Failed compensation of ${operation.task_id}`,
-  text: `Check whether the effect of the call to ${operation.tool_name} still exists.`,
+  text: `Check whether the effect that ${operation.undo_tool ?? "its undo"} was to remove still exists.`,
   confirm: "Record",
   fields: [
     radios("verdict", {
@@ -99,7 +100,7 @@ async function runningCallsPage(route) {
 export async function operationsPage(route) {
   if (route.query.get("running") === "true") return runningCallsPage(route);
   const tool = route.query.get("tool");
-  /** @type {[Page<UnknownOperation>, Page<OperationSummary>]} */
+  /** @type {[Page<UnknownOperation>, Page<FailedCompensation>]} */
   const [page, compensations] = await Promise.all([
     get("/operations", listQuery(route)),
     get("/failed-compensations", filterOf(route.query)),
@@ -114,7 +115,8 @@ export async function operationsPage(route) {
     Actions: (operation) => h("a.button", { href: operationUrl(operation) }, "Review"),
   });
   const failed = table(compensations.items, {
-    Call: (operation) => link(operationUrl(operation), operation.tool_name),
+    Call: (operation) => link(operationUrl(operation), operation.step_id),
+    "Undo tool": (operation) => operation.undo_tool,
     Task: taskLink,
     Actions: (operation) => action("Record outcome", () => compensationDialog(operation)),
   });
@@ -159,20 +161,47 @@ function evidenceItem(evidence) {
 }
 
 /** @param {OperationDetail} operation */
-function unknownNotice({ may_have_been_sent, running, capability, escalated_at, tool_name }) {
+function unknownNotice({ may_have_been_sent, running, state, tool_name }) {
   if (running) return notice("info", `${tool_name} has accepted this call.`, "It is running, and needs no decision.");
   if (!may_have_been_sent) return notice("info", "This call was not sent.", "It will be tried again.");
-  const manual = capability === "none" || escalated_at;
-  const advice = manual
+  const advice = state === "needs_decision"
     ? `Look for it in ${tool_name}, then record what you found.`
     : "holdfast is trying to determine the outcome. You can record it if you already know.";
   return notice("warn", "This call may have taken effect.", advice);
 }
 
+/** Says whether a call's effect stands, or what a registered undo is. @param {OperationDetail} operation */
+function undoNotice(operation) {
+  const { status, undo_status = "registered", compensates } = operation;
+  const tone = ["refused", "unconfirmed", "kept"].includes(undo_status) ? "warn" : "info";
+  const undo = undoText(operation);
+  if (isUndo(operation)) return notice(tone, "This is an undo that the task registered. Only a rollback sends it.", undo && ["The undo ", undo, "."]);
+  if (compensates) return notice("info", "This call is an undo.", link(operationUrl({ operation_id: compensates }), "Show what it undoes"));
+  if (status !== "succeeded") return null;
+  return notice(tone, undo_status === "done" ? "This call was undone." : "This call has not been undone.", undo && ["The undo ", undo, "."]);
+}
+
 /** @param {OperationDetail} operation */
-function compensateAction({ operation_id, step_id, status, run_status, declaration, undo_state }) {
+function originNotices(operation) {
+  const { adopted_from, replaced_by } = operation;
+  const decision = lastVerdict(operation);
+  return [
+    decision &&
+      notice("info", `${verdictText(decision)}.`, [
+        decision.detail?.why,
+        replaced_by && [" ", link(operationUrl({ operation_id: replaced_by }), "Show the corrected call")],
+      ]),
+    adopted_from &&
+      notice("info", "Nothing was sent: this run reused the result of an earlier call.", link(operationUrl({ operation_id: adopted_from }), "Show that call")),
+  ];
+}
+
+/** @param {OperationDetail} operation */
+function compensateAction(operation) {
+  const { operation_id, step_id, status, run_status, declaration, undo_state, undo_status } = operation;
   const tool = declaration?.compensate_tool;
-  if (!tool || status !== "succeeded" || undo_state || ["pending", "running"].includes(run_status)) return null;
+  const begun = undo_state || (undo_status && !["registered", "not_needed"].includes(undo_status));
+  if (!tool || status !== "succeeded" || begun || ["pending", "running"].includes(run_status)) return null;
   return action("Compensate", () => ({
     title: `Compensate ${step_id}`,
     text: `This calls ${tool} to undo the effect of this one call.`,
@@ -192,27 +221,27 @@ export async function operationPage(route) {
     title: operation.step_id,
     badge: callBadge(operation),
     actions: decided
-      ? [action("Correct", () => resolveDialog(operation, "Correct")), compensateAction(operation)]
+      ? [!operation.replaced_by && action("Correct", () => resolveDialog(operation, "Correct")), compensateAction(operation)]
       : status === "unknown" && operation.may_have_been_sent
         ? action("Resolve", () => resolveDialog(operation), operation.running ? {} : { class: "primary" })
         : [operation.approval === "pending" && approvalActions(operation), compensateAction(operation)],
     body: [
       facts({
-        Tool: operation.tool_name,
+        Tool: toolOf(operation),
         Task: taskLink(operation),
-        Capability: operation.capability,
         Approval: operation.approval,
-        Attempts: operation.attempts,
-        "First sent": time(operation.first_sent_at, dateTime),
+        ...(!isUndo(operation) && {
+          Capability: operation.capability,
+          Attempts: operation.attempts,
+          "First sent": time(operation.first_sent_at, dateTime),
+        }),
         "Remote ID": code(operation.remote_id),
         "Operation ID": code(operation.operation_id),
         "Idempotency key": operation.remote_key !== operation.operation_id && code(operation.remote_key),
       }),
-      status === "unknown" && unknownNotice(operation),
-      decided?.verb === "correct" &&
-        notice("info", `Corrected by ${decided.who}: the call ${decided.verdict === "succeeded" ? "succeeded" : "failed"}.`, decided.why),
+      h("div.stack", {}, status === "unknown" && unknownNotice(operation), originNotices(operation), undoNotice(operation)),
       operation.request !== null && payload("Request", json(operation.request)),
-      (status === "succeeded" || status === "failed_final") && payload("Result", json(operation.result)),
+      ["succeeded", "failed_final"].includes(status) && !isUndo(operation) && payload("Result", json(operation.result)),
       card(
         "Evidence",
         evidence.length ? h("ol.evidence", {}, evidence.map(evidenceItem)) : h("p.note", {}, "No attempt is recorded."),

@@ -1,8 +1,8 @@
 import { adviceOf, localTimes } from "../advice.js";
-import { getExact, path, withQuery } from "../api.js";
+import { getExact, path, seesPayloads, withQuery } from "../api.js";
+import { callStatus, isUndo, lastVerdict, toolOf, verdictText } from "../calls.js";
 import {
   badge,
-  callBadge,
   block,
   card,
   code,
@@ -15,6 +15,7 @@ import {
   operationUrl,
   payload,
   runBadge,
+  small,
   table,
   taskLink,
   taskUrl,
@@ -30,6 +31,7 @@ import { mailboxNotices, signalState } from "../mailbox.js";
 import { rollbackCard, stepsCard } from "../repair.js";
 import { advisedRunActions, runActions } from "../run-actions.js";
 import { countByStatus, countsLine, totalOf, troubleFirst } from "../shortened.js";
+import { standingCard } from "../standing.js";
 import { startAgainAction } from "../start-task.js";
 import { CHILD_TOOL, timeline } from "../timeline.js";
 
@@ -53,6 +55,12 @@ function failureView(failure) {
   ];
 }
 
+/** @param {Run} run */
+function cancellationNotice(run) {
+  const { by, detail } = finalEntry(run)?.detail ?? {};
+  return run.status === "cancelled" && (by || detail) && notice("info", by ? `Cancelled by ${by}.` : "Cancelled.", detail);
+}
+
 /** @param {Task} task @param {Run} run */
 function notices(task, run) {
   const unknown = run.operations.find(({ status, running }) => status === "unknown" && !running);
@@ -62,6 +70,7 @@ function notices(task, run) {
   return [
     run.run_id !== task.active_run_id &&
       notice("info", run.continued_as && !run.ended_by ? "This run continued as new." : "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
+    cancellationNotice(run),
     run.stopped_key &&
       notice("bad", "This run stops its key.", [
         `Waiting runs: ${count(run.stopped_key.waiting)}. They go on once you retry or skip `,
@@ -126,6 +135,16 @@ function errorOf({ status, result }) {
   return text && h("p.error", {}, text.split("\n")[0].slice(0, ERROR_SHOWN));
 }
 
+/** Where a call's outcome came from, if not from its tool. @param {Operation} operation */
+function originOf(operation) {
+  const { adopted_from } = operation;
+  const decision = lastVerdict(operation);
+  const text = adopted_from
+    ? [link(operationUrl({ operation_id: adopted_from }), "Reused"), " from an earlier run, and not sent again"]
+    : decision && [verdictText(decision), decision.detail?.why].filter(Boolean).join(". ");
+  return text && !(isUndo(operation) && adopted_from) && h("p.remark", {}, small(text));
+}
+
 /**
  * The server sends only some of a run's calls and children, and counts all.
  * @param {string} title @param {Operation[]} rows @param {Record<string, (row: Operation) => Child>} columns
@@ -145,9 +164,10 @@ function operationLists(route, task, run) {
     run.operations.filter(({ tool_name }) => tool_name !== CHILD_TOOL),
     {
       Name: (call) => [link(operationUrl(call), nameOf(call)), errorOf(call)],
-      Status: callBadge,
-      Tool: (call) => call.tool_name,
-      Attempts: (call) => call.attempts,
+      Status: (call) => [callStatus(call), originOf(call)],
+      Tool: toolOf,
+      ...(seesPayloads() && { Request: (/** @type {Operation} */ call) => call.short_request && h("code.wrapped", {}, call.short_request) }),
+      Attempts: (call) => !isUndo(call) && !call.adopted_from && call.attempts,
       "Remote ID": (call) => code(call.remote_id),
     },
     { counts: run.operation_counts?.calls, all: here(route, { all: 1 }) },
@@ -157,7 +177,7 @@ function operationLists(route, task, run) {
     run.operations.filter(({ tool_name }) => tool_name === CHILD_TOOL),
     {
       Name: (child) => [child.step_id, errorOf(child)],
-      Status: (child) => childBadge(child.status),
+      Status: (child) => [childBadge(child.status), originOf(child)],
       Task: (child) => child.remote_id && taskLink({ tenant_id: task.tenant_id, task_id: child.remote_id }),
     },
     { counts: run.operation_counts?.children, all: withQuery("#/runs", { tenant: task.tenant_id, parent: run.run_id }), badgeOf: childBadge },
@@ -215,12 +235,12 @@ async function load({ id, query }) {
   // Browsers remove "." and ".." from a path, so such tasks can only be read by run ID.
   if (!runId || !/^\.\.?$/.test(id)) {
     /** @type {Task} */
-    const task = await getExact(path`/tasks/${id}`, { tenant: query.get("tenant"), max_operations });
+    const task = await getExact(path`/tasks/${id}`, { tenant: query.get("tenant"), max_operations, requests: "true" });
     const run = task.runs.find(({ run_id }) => !runId || run_id === runId);
     if (run) return [task, run];
   }
   /** @type {Task} */
-  const task = await getExact(path`/runs/${String(runId)}`, { max_operations });
+  const task = await getExact(path`/runs/${String(runId)}`, { max_operations, requests: "true" });
   return [task, task.runs[0]];
 }
 
@@ -250,7 +270,7 @@ export async function runPage(route) {
     actions: runActions(task, run),
     body: [
       summary(task, run),
-      h("div.stack", {}, notices(task, run), mailboxNotices(task), executingCard(task, run), rollbackCard(task, run), failure),
+      h("div.stack", {}, notices(task, run), mailboxNotices(task), executingCard(task, run), rollbackCard(task, run), standingCard(task, run), failure),
       message,
       liveCards(run),
       timeline(task, run),

@@ -24,6 +24,13 @@ const ROLLBACKS = {
   child: "a child was rolled back",
 };
 
+/** @param {keyof typeof ROLLBACKS} state @param {RunSummary["rollback_counts"]} counts */
+function rollbackText(state, counts) {
+  if (!counts || (counts.undone > 0 && counts.kept === 0)) return ROLLBACKS[state];
+  const standing = counts.kept > 0 ? `; ${plural(counts.kept, "call")} ${counts.kept === 1 ? "stands" : "stand"}` : "";
+  return `${counts.undone === 0 ? "its rollback undid nothing" : "partly rolled back"}${standing}`;
+}
+
 /** The IDs of the ticked runs. They belong to one URL. */
 const ticked = { hash: "", ids: new Set() };
 
@@ -155,7 +162,7 @@ export async function runsPage(route) {
       runBadge(run),
       run.executing && small(`in one step for ${duration(now - Date.parse(run.executing.since))}`),
       run.stop && small(run.stop === "stopped" ? "stops its key" : "skipped"),
-      run.rollback && small(ROLLBACKS[run.rollback]),
+      run.rollback && small(rollbackText(run.rollback, run.rollback_counts)),
       !run.is_last ? small(run.continued_as ? "continued as new" : "has a newer run") : run.failures > 0 && small(plural(run.failures, "failed attempt")),
     ],
     Handler: (run) => run.handler,

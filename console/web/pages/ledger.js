@@ -1,0 +1,74 @@
+import { toast } from "../actions.js";
+import { download, getExact, path, seesPayloads } from "../api.js";
+import { callStatus } from "../calls.js";
+import { empty, here, json, link, pager, small, table, taskLink, time } from "../components.js";
+import { h } from "../dom.js";
+import { filterForm, listQuery, selectFilter, shownFilter, textFilter } from "../filters.js";
+import { dateTime } from "../format.js";
+
+const VALUE_SHOWN = 100;
+const STATUSES = [
+  ["", "Any status"],
+  ["succeeded", "Succeeded"],
+  ["failed", "Failed"],
+  ["unknown", "Unknown"],
+  ["dispatching", "Dispatching"],
+  ["cancelled", "Cancelled"],
+];
+
+const callUrl = (/** @type {string} */ id) => path`#/ledger/${id}`;
+
+/** @param {unknown} value */
+function valueCell(value) {
+  if (value === null) return null;
+  const text = JSON.stringify(value, null, 1).replace(/\n */g, " "); // the spaces let it wrap between fields
+  if (text.length <= VALUE_SHOWN) return h("code.wrapped", {}, text);
+  return h("details.value", {}, h("summary", {}, h("code.wrapped", {}, `${text.slice(0, VALUE_SHOWN)}…`)), json(value));
+}
+
+/** Links to the calls that have each label. @param {Route} route @param {LedgerCall} call */
+function labelLinks(route, call) {
+  const pairs = Object.entries(call.labels ?? {}).map(([key, value]) => `${key}=${value}`);
+  return pairs.length > 0 && h("p.remark", {}, pairs.map((label) => h("a.chip", { href: here(route, { label }) }, label)));
+}
+
+/** @param {Route} route @param {string} label @param {string} format */
+function exportButton(route, label, format) {
+  const save = () =>
+    download("/export/ledger", { ...shownFilter(route), format }, `ledger.${format}`).catch((error) => toast(error.message));
+  return h("button", { onclick: save }, label);
+}
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function ledgerPage(route) {
+  /** @type {Page<LedgerCall>} */
+  const page = await getExact("/ledger", listQuery(route));
+  const rows = table(page.items, {
+    Call: (call) => [
+      link(callUrl(call.operation_id), call.tool_name),
+      h("p.remark", {}, small(call.compensates && link(callUrl(call.compensates), "undoes a call"))),
+    ],
+    Task: (call) => [taskLink(call), call.tenant_id !== "default" && small(call.tenant_id), labelLinks(route, call)],
+    Status: callStatus,
+    ...(seesPayloads() && { Request: (call) => valueCell(call.request), Result: (call) => valueCell(call.result) }),
+    "First attempt": (call) => time(call.attempted_at, dateTime),
+  });
+  const fields = [
+    textFilter(route, "Tool", "tool", { maxlength: 200, placeholder: "Any tool" }),
+    textFilter(route, "Label", "label", { maxlength: 400, placeholder: "customer=c-17" }),
+    textFilter(route, "Task", "task", { maxlength: 200, placeholder: "Any task" }),
+    textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
+    selectFilter(route, "Status", "status", STATUSES),
+    textFilter(route, "From", "since", { maxlength: 40, placeholder: "2030-01-31 08:00" }),
+    textFilter(route, "Before", "until", { maxlength: 40, placeholder: "2030-01-31 17:00" }),
+  ];
+  const nothing = page.next_cursor
+    ? empty("No match so far", "The next page searches older calls.")
+    : empty("No call matches", "A tool call appears here with its first attempt, until its run is purged.");
+  return {
+    title: "Ledger",
+    subtitle: ["Every tool call that was attempted, newest first.", !seesPayloads() && " Requests and results are hidden from viewers."],
+    actions: seesPayloads() && [exportButton(route, "Export CSV", "csv"), exportButton(route, "Export JSON", "jsonl")],
+    body: [h("div.card", {}, filterForm(route, fields), rows ?? nothing), pager(route, page)],
+  };
+}
