@@ -12,6 +12,7 @@
 #include "base/lock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "base/text.h"
 
 /* The one mutable global of the house besides the metrics: where lines go. */
@@ -97,18 +98,36 @@ static bool write_line(const struct text *line)
     return true;
 }
 
+static void note_problem(const char *event, va_list args)
+{
+    enum { MAX_FIELDS = 16 };
+    struct log_field fields[MAX_FIELDS + 1] = {0};
+    for (size_t i = 0; i < MAX_FIELDS; i++) {
+        fields[i] = va_arg(args, struct log_field);
+        if (fields[i].kind == LOG_FIELD_END)
+            break;
+    }
+    problem_note_at(clock_mono_us(), event, fields);
+}
+
 void log_write(enum log_level level, const char *event, ...)
 {
+    int saved = errno; /* the caller may still want it */
+    va_list args;
+    if (level >= LOG_WARN) { /* findings do not depend on log.level */
+        va_start(args, event);
+        note_problem(event, args);
+        va_end(args);
+        errno = saved;
+    }
     if (!log_enabled(level))
         return;
-    int saved = errno; /* the caller may still want it */
     struct text line CLEANUP(text_free) = TEXT_EMPTY;
     char at[CLOCK_TEXT_SIZE];
     text_add_char(&line, '{');
     add_text(&line, "at", span_of(clock_format(clock_wall_us(), at)));
     add_text(&line, "level", span_of(level_words[level]));
     add_text(&line, "event", span_of(event));
-    va_list args;
     va_start(args, event);
     struct text fields CLEANUP(text_free) = TEXT_EMPTY;
     text_add_char(&fields, ' '); /* stands for what precedes, so that a comma comes first */

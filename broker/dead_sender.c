@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "base/metric.h"
+#include "base/problems.h"
 
 enum { REFERENCE_ONLY_BYTES = 1, CORRUPT_TRIES = 3 };
 
@@ -56,6 +57,8 @@ static void on_delivery(void *opaque, enum broker_result result, UNUSED int32_t 
                    (broker_cause_of(text) != BROKER_CAUSE_CORRUPT || l->tried >= CORRUPT_TRIES);
     bool can_shrink = refused && !l->refused;
     l->refused = refused;
+    problem_note("dead_letter.not_taken", LOG_TEXT("detail", text),
+                 LOG_SPAN("topic", l->record.topic));
     if (!l->stalled) {
         log_event(LOG_WARN, "dead_letter.not_taken", LOG_TEXT("result", broker_result_word(result)),
                   LOG_TEXT("detail", text), LOG_SPAN("topic", l->record.topic),

@@ -5,6 +5,7 @@
 #include "base/lock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "console/console_int.h"
 #include "fence/calls/admin.h"
 #include "fence/calls/documents.h"
@@ -285,6 +286,10 @@ static void set_gauges(const struct answer *answer)
         metric_set(METRIC_PURGE_LAG, NO_LABELS,
                    json_number(json_get(answer->health, "purge_lag_seconds")));
     metric_set(METRIC_GAUGES_MISSING, NO_LABELS, answer->incomplete);
+    if (answer->incomplete)
+        problem_note("metrics.incomplete");
+    else
+        problem_end("metrics.incomplete", "");
     if (answer->gate_known)
         metric_set(METRIC_GATE_OPEN, NO_LABELS, answer->gate.open ? 1 : 0);
 }

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "db/db_int.h"
 
 static void add_columns(struct text *t, const struct db_call *call)
@@ -325,6 +326,11 @@ enum outcome db_call(struct db *db, const struct db_call *call, const void *scal
             o = exchange(db, s, arena, ret_rows, ret_n);
         }
     }
+    /* Callers log only the first failure of their retries. */
+    if (o == OUTCOME_DB_RETRY || o == OUTCOME_DB_UNKNOWN || o == OUTCOME_DB_REFUSED ||
+        o == OUTCOME_DB_DRIFT || o == OUTCOME_DB_BUG)
+        problem_note("postgres.call_failed", LOG_TEXT("function", call->name),
+                     LOG_TEXT("detail", db->error.message));
     metric_add(METRIC_DB_CALLS, LABELS(call->name, outcome_word(o)), 1);
     metric_observe(METRIC_DB_CALL_SECONDS, LABELS(call->name),
                    (double)(clock_mono_us() - start) / 1e6);

@@ -7,6 +7,7 @@
 #include "base/lock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "config/secret.h"
 #include "db/db_int.h"
 
@@ -128,6 +129,10 @@ enum outcome db_connect(struct db *db)
                 "the connection string cannot be read: in a URL, user and password need "
                 "percent-encoding");
     }
+    if (o == OUTCOME_OK)
+        problem_end("postgres.connect_failed", "");
+    else
+        problem_note("postgres.connect_failed", LOG_TEXT("detail", db->error.message));
     metric_add(METRIC_DB_CONNECTS, LABELS(outcome_word(o)), 1);
     return o;
 }

@@ -5,6 +5,7 @@
 #include "base/metric.h"
 #include "base/name_index.h"
 #include "base/outage.h"
+#include "base/problems.h"
 #include "fence/calls/documents.h"
 #include "pool/builds_int.h"
 #include "pool/expectations_int.h"
@@ -27,6 +28,26 @@ static struct json_node *outages(struct json_builder *b, struct arena *arena)
             json_put_text(b, failing, outage_name(kind), span_of(detail));
     }
     return failing;
+}
+
+static struct json_node *problems(struct json_builder *b, struct arena *arena)
+{
+    struct problem *all;
+    size_t n = problems_list(clock_mono_us(), arena, &all);
+    struct json_node *list = json_new_array(b);
+    for (const struct problem *problem = all; problem < all + n; problem++) {
+        struct json_node *item = json_new_object(b);
+        json_put_text(b, item, "event", span_of(problem->event));
+        json_put_text(b, item, "subject", span_of(problem->subject));
+        json_put_text(b, item, "severity", span_of(problem->severity));
+        json_put_text(b, item, "message", span_of(problem->message));
+        json_put_text(b, item, "advice", span_of(problem->advice));
+        json_put_text(b, item, "detail", span_of(problem->detail));
+        json_put_integer(b, item, "age_ms", problem->age_ms);
+        json_put_integer(b, item, "keep_ms", problem->keep_ms);
+        json_push(b, list, item);
+    }
+    return list;
 }
 
 struct build_handler {
@@ -218,6 +239,9 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     json_put_integer(b, report, "ttl_ms", ttl_ms);
     json_put_node(b, report, "config", peers_describe(p->peers, b, arena));
     json_put_node(b, report, "outages", outages(b, arena));
+    if (broker_has_denied_consumer(p->broker) || broker_has_denied_topic(p->broker))
+        problem_note("kafka.read_denied");
+    json_put_node(b, report, "problems", problems(b, arena));
     schedules_describe(&served, fence_seal(p->sweep_fence), stopping, b, report, arena);
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
     if (p->sdk_workers != NULL && !stopping)

@@ -1,9 +1,12 @@
 /* sweep: one pod at a time looks after what nobody holds: leases that ran out, times that came,
  * requests whose task never did. And what every pod looks at now and then: how much is due, what
  * the database's clock says, who is known. */
+#include <stdlib.h>
+
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "base/startup.h"
 #include "base/stop_point.h"
 #include "fence/calls/idle.h"
@@ -20,6 +23,7 @@
 #include "pool/statistics_access_int.h"
 
 #define LOOK_US (2 * CLOCK_SECOND)
+#define CLOCK_TOLERANCE_US (5 * CLOCK_SECOND)
 #define REGISTER_US (30 * CLOCK_SECOND)
 /* Twice the longest reconnect back-off (db_reconnect). */
 #define OUTAGE_HOLD_OFF_US (10 * CLOCK_SECOND)
@@ -193,6 +197,8 @@ void pool_read_clock(struct pool *p, struct fence *fence, struct arena *arena)
         atomic_store(&p->clock_base_us, clock_wall_us() + offset_us - clock_mono_us());
         int64_t moved_us = offset_us - atomic_exchange(&p->clock_offset_us, offset_us);
         metric_set(METRIC_DB_CLOCK_OFFSET, NO_LABELS, (double)offset_us / (double)CLOCK_SECOND);
+        if (!p->cfg->pod.development && llabs(offset_us) > CLOCK_TOLERANCE_US)
+            problem_note("clock.differs");
         if (moved_us > CLOCK_SECOND || moved_us < -CLOCK_SECOND)
             log_event(LOG_WARN, "clock.jumped", LOG_INT("offset_ms", offset_us / CLOCK_MS),
                       LOG_INT("moved_ms", moved_us / CLOCK_MS));

@@ -76,6 +76,10 @@ const char *worker_read_hello(struct worker *worker, struct span text, struct he
     struct json_error error;
     if (!json_parse(text, NULL, arena, &hello, &error) || !json_is(hello, JSON_OBJECT))
         hello = NULL; /* worker_apply_hellos() explains it */
+    struct span service = json_text(json_get(hello, "service"));
+    bool has_service = is_build_id(service) && service.n < WORKER_SERVICE_SIZE;
+    if (has_service) /* first, so that a refusal can name it */
+        memcpy(ret->service, service.p, service.n);
     const char *outdated = hello != NULL ? outdated_sdk(worker, hello) : NULL;
     if (outdated != NULL) {
         if (worker->hello.declarations.n == 0 && worker->builds == NULL)
@@ -85,14 +89,12 @@ const char *worker_read_hello(struct worker *worker, struct span text, struct he
     const struct json_value *reported = json_get(hello, "build"), *slots = json_get(hello, "slots");
     bool configured = worker->config->build[0] != '\0';
     struct span build = configured ? span_of(worker->config->build) : json_text(reported);
-    struct span service = json_text(json_get(hello, "service")),
-                process = json_text(json_get(hello, "process"));
+    struct span process = json_text(json_get(hello, "process"));
     if (!configured && reported == NULL)
         build = SPAN_LIT("unknown"); /* it gives no run back to another build */
     if (!is_build_id(build))
         return "has an invalid build ID; use 1 to 100 printable ASCII characters without spaces";
-    if (json_get(hello, "service") != NULL &&
-        (!is_build_id(service) || service.n >= WORKER_SERVICE_SIZE))
+    if (json_get(hello, "service") != NULL && !has_service)
         return "has an invalid service name; use 1 to 40 printable ASCII characters without spaces";
     if (slots != NULL &&
         (!json_integer(slots, &ret->slots) || ret->slots < 1 || ret->slots > MAX_SLOTS))
@@ -103,8 +105,6 @@ const char *worker_read_hello(struct worker *worker, struct span text, struct he
         return worker->hello_problem.p;
     text_add_span(&ret->declarations, hello != NULL ? declarations_of(hello, arena) : text);
     (void)snprintf(ret->build, sizeof(ret->build), "%.*s", SPAN_ARG(build));
-    if (service.n > 0)
-        memcpy(ret->service, service.p, service.n);
     if (is_build_id(process))
         memcpy(ret->process, process.p, process.n);
     if (worker_listens(worker) && worker->all->purpose == WORKERS_SERVE)

@@ -2,6 +2,7 @@
  * that, exits, or fails to resume them in time (resume.c). */
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/problems.h"
 #include "schemas/codec/json.h"
 #include "worker/worker_int.h"
 
@@ -60,6 +61,23 @@ void connection_close(struct worker_process *p, const char *refusal)
     connection_disconnect(p, refusal != NULL, detail.p);
 }
 
+static const char *service_or_section(const struct worker_process *p, const char *service)
+{
+    return *service != '\0' ? service : p->worker->config->name;
+}
+
+void connection_refuse(struct worker_process *p, const char *service, const char *refusal)
+{
+    problem_note("worker.not_admitted", LOG_TEXT("service", service_or_section(p, service)),
+                 LOG_TEXT("detail", refusal));
+    connection_close(p, refusal);
+}
+
+void connection_admitted(const struct worker_process *p)
+{
+    problem_end("worker.not_admitted", service_or_section(p, p->build->service));
+}
+
 /* NULL: the connection was refused. */
 static struct worker_build *find_build(struct worker_process *p, const struct hello *hello)
 {
@@ -76,7 +94,7 @@ static struct worker_build *find_build(struct worker_process *p, const struct he
     if (cfg != NULL)
         return registry_add(w, hello, workers_keep_config(w->all, cfg));
     errors.p[errors.n - 1] = '\0';
-    connection_close(p, errors.p);
+    connection_refuse(p, hello->service, errors.p);
     return NULL;
 }
 
@@ -94,7 +112,7 @@ void connection_greet(struct worker_process *p, struct span hello)
     struct hello read CLEANUP(hello_free) = {0};
     const char *problem = p->ready ? "sent a second hello" : worker_read_hello(w, hello, &read);
     if (problem != NULL) {
-        connection_close(p, problem);
+        connection_refuse(p, read.service, problem);
         return;
     }
     p->build = find_build(p, &read);

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "worker/gateway_int.h"
 
 #define REPORT_US (60 * CLOCK_SECOND)
@@ -104,9 +105,13 @@ static void note_certificate(struct gateway *g)
     g->certificate_us = clock_deadline_us(REPORT_US);
     SSL *tls = new_session(g);
     struct tm end;
-    if (tls != NULL && ASN1_TIME_to_tm(X509_get0_notAfter(SSL_get_certificate(tls)), &end) == 1)
-        metric_set(METRIC_WORKER_CERTIFICATE_EXPIRY, LABELS(g->worker->config->name),
-                   (double)timegm(&end));
+    if (tls != NULL && ASN1_TIME_to_tm(X509_get0_notAfter(SSL_get_certificate(tls)), &end) == 1) {
+        enum { WEEK_SECONDS = 7 * 86400 };
+        const char *worker = g->worker->config->name;
+        metric_set(METRIC_WORKER_CERTIFICATE_EXPIRY, LABELS(worker), (double)timegm(&end));
+        if (timegm(&end) - clock_wall_us() / CLOCK_SECOND < WEEK_SECONDS)
+            problem_note("worker.certificate_expires", LOG_TEXT("worker", worker));
+    }
     SSL_free(tls);
 }
 

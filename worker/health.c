@@ -1,4 +1,5 @@
 /* Remembers why a worker's process ended, for holdfast status. */
+#include "base/problems.h"
 #include "schemas/codec/json.h"
 #include "worker/worker_int.h"
 
@@ -36,6 +37,7 @@ void health_note_end(struct worker_process *p, const char *detail)
 void health_note_start(struct worker_process *p)
 {
     p->greeted = true;
+    problem_end("worker.ended", p->worker->config->name);
     text_free(&p->start_output);
     text_reset(&p->worker->last_error);
 }

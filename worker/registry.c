@@ -92,6 +92,7 @@ static void set_role(struct worker_process *p, enum peer_role role)
     if (role == p->peer.role)
         return;
     p->peer.role = role;
+    connection_admitted(p);
     struct text detail CLEANUP(text_free) = TEXT_EMPTY;
     text_addf(&detail, "build %s ", p->build->id);
     if (role == PEER_SERVING)
@@ -180,7 +181,7 @@ static void refuse(struct worker_build *b, const char *refusal)
     b->state = BUILD_ABSENT;
     for (size_t i = 0; i < b->worker->process_n; i++)
         if (b->worker->processes[i].ready && b->worker->processes[i].build == b)
-            connection_close(&b->worker->processes[i], refusal);
+            connection_refuse(&b->worker->processes[i], b->service, refusal);
 }
 
 /* PostgreSQL compares named services, which may be on different pods. */

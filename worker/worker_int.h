@@ -219,6 +219,10 @@ void connection_disconnect(struct worker_process *p, bool alive, const char *det
 void connection_evict(struct worker_process *p, const char *why);
 /* `refusal` continues "worker NAME ", or is NULL if the process has left. */
 void connection_close(struct worker_process *p, const char *refusal);
+/* Closes the connection of a process whose SDK or declarations are refused. That is a finding until
+ * connection_admitted() is called for the same service. `service` is "" if it names none. */
+void connection_refuse(struct worker_process *p, const char *service, const char *refusal);
+void connection_admitted(const struct worker_process *p);
 
 /* registry.c. registry_find() returns NULL for new declarations. `cfg` has those of `hello`. */
 struct worker_build *registry_find(struct worker *w, const struct hello *hello);

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "base/queue.h"
 
 enum { ATTEMPTS = 5, POLL_MS = 100, SHUTDOWN_MS = 2000, RETRY_MS = 500, RETRY_MAX_MS = 30000 };
@@ -87,6 +88,11 @@ static bool deliver(struct otlp_exporter *e, struct span body, size_t *ret_rejec
                       LOG_TEXT("fault", r.fault));
         else if (!failed && e->failing)
             log_event(LOG_INFO, "trace.export_recovered");
+        if (failed)
+            problem_note("trace.export_failed", LOG_INT("status", r.status),
+                         LOG_TEXT("fault", r.fault));
+        else
+            problem_end("trace.export_failed", "");
         e->failing = failed;
         *ret_rejected = r.rejected;
         if (!r.retry || attempt == ATTEMPTS)
@@ -130,8 +136,10 @@ static void *export_batches(void *opaque)
         bool delivered = deliver(e, text_span(&body), &rejected);
         rejected = rejected < n ? rejected : n;
         metric_add(METRIC_SPANS, LABELS(delivered ? "exported" : "failed"), n - rejected);
-        if (rejected > 0)
+        if (rejected > 0) {
             metric_add(METRIC_SPANS, LABELS("rejected"), rejected);
+            problem_note("trace.spans_rejected");
+        }
         if (rejected > 0 && !e->rejecting)
             log_event(LOG_WARN, "trace.spans_rejected", LOG_INT("count", rejected));
         e->rejecting = rejected > 0;

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "base/startup.h"
 #include "outbox/letter_int.h"
 #include "schemas/messages/completion.h"
@@ -57,6 +58,10 @@ struct ledger_fact completion_fact(const struct config *cfg, const struct comple
 void completion_count(const char *source, const char *outcome)
 {
     metric_add(METRIC_COMPLETIONS, LABELS(source, outcome), 1);
+    if (strcmp(outcome, "invalid") == 0 || strcmp(outcome, "missing") == 0 ||
+        strcmp(outcome, "digest_mismatch") == 0) {
+        problem_note("completions.refused", LOG_TEXT("reason", outcome));
+    }
 }
 
 // ---- Kafka ----

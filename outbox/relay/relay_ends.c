@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/problems.h"
 
 enum {
     WAIT_MS = 100, // in the lane's round; what has not ended then is asked about again
@@ -47,6 +48,8 @@ bool lane_outlasted(struct relay_lane *lane, struct shard *s, int32_t partition,
     if (now - h->since_us < longest_ms * CLOCK_MS) {
         return false;
     }
+    problem_note("relay.result_unreadable", LOG_TEXT("topic", s->to->topic),
+                 LOG_INT("partition", partition), LOG_INT("offset", from));
     if (!h->told) {
         h->told = true;
         log_event(

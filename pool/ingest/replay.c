@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "fence/calls/documents.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/run_id.h"
@@ -61,6 +62,8 @@ static void update_stop(struct replay *replay)
     if (known.n > 0 && replay->cluster[0] != '\0' && !span_eq_text(known, replay->cluster))
         stop = STOP_OTHER_CLUSTER;
     metric_set(METRIC_KAFKA_OTHER_CLUSTER, NO_LABELS, stop == STOP_OTHER_CLUSTER);
+    if (stop == STOP_OTHER_CLUSTER)
+        problem_note("ingest.other_cluster");
     if (stop == replay->stop)
         return;
     replay->stop = stop;

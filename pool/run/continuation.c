@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "pool/ingest/replay_int.h"
 #include "pool/pool_int.h"
 #include "schemas/messages/run_id.h"
@@ -50,8 +51,11 @@ void continuation_committed(struct session *s, const struct commit_request *r)
     const char *handler = s->config != NULL ? s->config->name : "plan";
     if (!span_is_null(r->decision.successor.input)) {
         hint_run(s->pool, r->decision.successor.run_id, 1, s->handler);
-        if (span_eq_text(r->decision.finish, "failed"))
+        if (span_eq_text(r->decision.finish, "failed")) {
             metric_add(METRIC_FAILED_LINKS, LABELS(handler), 1);
+            problem_note("run.turn_failed", LOG_TEXT("handler", handler),
+                         LOG_UUID("run_id", s->run_id));
+        }
     }
     s->live.warned |= r->decision.large;
     if (!span_eq_text(r->code, "history_large"))

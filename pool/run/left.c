@@ -7,6 +7,7 @@
 #include "base/lock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 
 struct left_run {
     struct uuid run_id;
@@ -69,6 +70,7 @@ bool left_add(struct left_runs *left, struct uuid run_id, int64_t for_us, struct
     struct left_run run = {run_id, hash_of(why), now + for_us, now + LEFT_US};
     struct left_run *known = NULL;
     bool first = true;
+    problem_note("run.left", LOG_UUID("run_id", run_id), LOG_SPAN("detail", why));
     LOCK_SCOPE(&left->lock);
     forget_old(left, now);
     for (size_t i = 0; i < left->n; i++) {

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/log.h"
+#include "base/problems.h"
 #include "cli/commands.h"
 #include "cli/session.h"
 #include "config/secret.h"
@@ -33,11 +34,13 @@ static void reload(const struct invocation *inv, struct api *api)
 {
     struct config *cfg CLEANUP(config_drop) = session_config(inv, 0);
     const char *error = cfg != NULL ? api_reload(api, cfg) : "the configuration is invalid";
-    if (error == NULL)
+    if (error == NULL) {
         log_event(LOG_INFO, "api.reloaded");
-    else
+        problem_end("api.reload_failed", "");
+    } else {
         log_event(LOG_ERROR, "api.reload_failed", LOG_TEXT("detail", error),
                   LOG_TEXT("effect", "the previous tokens and groups stay valid"));
+    }
 }
 
 // Returns at SIGINT or SIGTERM.
