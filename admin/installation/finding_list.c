@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "schemas/codec/rfc3339.h"
 
-enum { LISTED_EFFECTS = 10 };
+enum { LISTED_EFFECTS = 10, LISTED_GROUPS = 5, LISTED_NAMES = 20 };
 // A trend begins within two intervals of its `since`.
 static constexpr double TREND_ONSET_SECONDS = 120;
 
@@ -33,6 +33,25 @@ static bool contains(const struct json_value *names, const char *name)
         if (same(json_text(it.value).p, name))
             return true;
     return false;
+}
+
+bool findings_has_room(const struct findings *all, const char *kind, const char *name,
+                       size_t listed)
+{
+    for (const struct listed_finding *l = all->first; l != NULL; l = l->next)
+        if (same(l->f.kind, kind) && (same(l->f.handler, name) || same(l->f.tool, name)))
+            return listed < LISTED_GROUPS;
+    return listed < LISTED_NAMES;
+}
+
+void findings_add_more(struct findings *all, enum severity severity, const char *kind,
+                       size_t unlisted, const char *what)
+{
+    const char *groups = findings_count(all, (int64_t)unlisted, "more group");
+    if (unlisted > 0)
+        findings_add(all, (struct finding){severity, kind,
+                                           arena_printf(all->arena, "And %s of %s.", groups, what),
+                                           .command = "holdfast failures"});
 }
 
 bool findings_trend_precedes(const struct findings *all, const char *since, const char *at)
@@ -121,6 +140,7 @@ static struct json_node *finding_node(const struct findings *all, struct json_bu
     put_text(all, b, o, "group", f->group);
     put_text(all, b, o, "limit", f->limit);
     put_text(all, b, o, "trend", f->trend);
+    put_text(all, b, o, "event", f->event);
     if (f->example != NULL)
         json_put_copy(b, o, "example", f->example);
     if (f->deploy != NULL)
@@ -200,4 +220,22 @@ const struct json_value *findings_action(const struct findings *all, const char 
 const struct json_value *findings_callers(const struct findings *all, const char *tool)
 {
     return json_get(json_get(all->facts, "callers"), tool);
+}
+
+const char *findings_error_text(const struct findings *all, const struct json_value *item)
+{
+    const struct json_value *error = json_get(item, "error");
+    struct span step = value_text(error, "step"), message = value_text(error, "message");
+    if (message.n == 0)
+        message = value_text(error, "reason");
+    return step.n > 0 ? arena_printf(all->arena, "%.*s (step %s)", SPAN_ARG(message), step.p)
+                      : message.p;
+}
+
+const char *findings_schedule_name(const struct findings *all, const struct json_value *schedule)
+{
+    const char *name = text_of(schedule, "name"), *tenant = text_of(schedule, "tenant_id");
+    return strcmp(tenant, "default") == 0
+               ? name
+               : arena_printf(all->arena, "%s of tenant %s", name, tenant);
 }

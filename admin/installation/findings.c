@@ -229,12 +229,15 @@ static void check_served(struct findings *all)
     for (struct json_iter it = each(all, "tools"); json_next(&it);) {
         const char *name = text_of(it.value, "name");
         int64_t queued = value_integer(it.value, "prepared");
-        if (json_bool(json_get(it.value, "no_worker")) &&
-            queued + value_integer(it.value, "running") + value_integer(it.value, "unknown") > 0)
+        int64_t sent = value_integer(it.value, "running") + value_integer(it.value, "unknown");
+        const char *also =
+            sent > 0 ? arena_printf(all->arena, ", and %lld sent without a result", (long long)sent)
+                     : "";
+        if (json_bool(json_get(it.value, "no_worker")) && queued + sent > 0)
             add_unserved(all,
                          (struct finding){.message = arena_printf(
-                                              all->arena, "No worker can run tool %s; %s queued.",
-                                              name, findings_count(all, queued, "call")),
+                                              all->arena, "No worker can run tool %s; %s queued%s.",
+                                              name, findings_count(all, queued, "call"), also),
                                           .tool = name,
                                           .handlers = findings_callers(all, name)},
                          json_get(json_get(all->facts, "lost_tools"), name));
@@ -304,19 +307,6 @@ static void check_holds(struct findings *all)
                                            .command = "holdfast approval list"});
 }
 
-static void check_undos(struct findings *all)
-{
-    int64_t waiting = value_integer(all->facts, "waiting_undos");
-    if (waiting > 0)
-        findings_add(all, (struct finding){
-                              SEVERITY_ERROR, "undos_waiting",
-                              arena_printf(all->arena, "An operator must decide about %s.",
-                                           findings_count(all, waiting, "unsent undo")),
-                              .advice = "holdfast op show gives the reason for each. Then use op "
-                                        "compensate or op undone.",
-                              .command = "holdfast op list"});
-}
-
 const struct json_value *status_with_findings(struct admin *a, const struct json_value *status)
 {
     struct findings all = {
@@ -325,13 +315,15 @@ const struct json_value *status_with_findings(struct admin *a, const struct json
     check_failover(&all);
     check_servers(&all);
     check_pods(&all);
+    findings_of_pod_problems(&all);
     findings_of_intake(&all);
     check_workers(&all);
     check_served(&all);
     check_holds(&all);
     findings_of_work(&all);
     findings_of_queues(&all);
-    check_undos(&all);
+    findings_of_effects(&all);
+    findings_of_upkeep(&all);
     check_dead_letters(&all);
     a->failure = (struct admin_reply){0};
 

@@ -30,7 +30,7 @@ struct finding {
     enum severity severity;
     const char *kind, *message;
     const char *cause, *since, *advice, *command, *output;
-    const char *handler, *tool, *group, *limit, *trend;
+    const char *handler, *tool, *group, *limit, *trend, *event;
     const struct json_value *handlers; // instead of `handler`; with `tool`, its callers
     const struct json_value *example, *deploy, *action;
     // The rest only relates it to other findings.
@@ -50,6 +50,13 @@ struct findings {
 };
 
 void findings_add(struct findings *all, struct finding finding);
+// Whether to list one more group of errors about a handler or tool, after `listed` of this kind.
+// The first five are listed, and up to twenty that are the first about their handler or tool.
+bool findings_has_room(const struct findings *all, const char *kind, const char *name,
+                       size_t listed);
+// Adds "And N more groups of WHAT.", unless `unlisted` is 0.
+void findings_add_more(struct findings *all, enum severity severity, const char *kind,
+                       size_t unlisted, const char *what);
 // The array of findings, the most severe first, with each effect under its cause.
 struct json_node *findings_list(struct findings *all, struct json_builder *b);
 // "1 run" or "2 runs".
@@ -69,11 +76,27 @@ const struct json_value *findings_action(const struct findings *all, const char 
                                          const char *key, const char *value);
 // The handlers that have recently called the tool, or NULL.
 const struct json_value *findings_callers(const struct findings *all, const char *tool);
+// The error of a group or of a listed run, with its step; NULL if it is hidden.
+const char *findings_error_text(const struct findings *all, const struct json_value *item);
+// "NAME", or "NAME of tenant TENANT", from the fields name and tenant_id.
+const char *findings_schedule_name(const struct findings *all, const struct json_value *schedule);
+// The field `deploy` for the build under which a handler's failure began; NULL if that is not
+// certain. It reads the finding's handler, since and example.
+const struct json_value *findings_failing_build(const struct findings *all,
+                                                const struct finding *failure);
 
+// Adds the problems that pods have reported, and those of this process.
+void findings_of_pod_problems(struct findings *all);
 // Adds the records that the pods do not read from Kafka.
 void findings_of_intake(struct findings *all);
 // Adds the runs and calls that fail or are in a long step.
 void findings_of_work(struct findings *all);
+// Adds the runs that have failed. `failures` is the reply of admin_failure_groups(), or NULL.
+void findings_of_failed_runs(struct findings *all, const struct json_value *failures);
+// Adds the undos that need an operator, contradictions, and budgets that are nearly used.
+void findings_of_effects(struct findings *all);
+// Adds invalid schedules, stuck follow-ups and signals, and a database that grows too much.
+void findings_of_upkeep(struct findings *all);
 // Adds the handlers and tools whose work waits or has become slower, and the overdue schedules.
 void findings_of_queues(struct findings *all);
 

@@ -1,6 +1,10 @@
 // Findings about records that the pods do not read from Kafka.
 #include "admin/installation/findings_int.h"
 
+// A filter for rare events selects none for a while after each restart.
+enum { MANY_EVENTS = 1000 };
+enum { LARGE_LAG = 100000 }; // as in the alert HoldfastKafkaLag
+
 static void check_expired(struct findings *all, const struct json_value *loss)
 {
     const char *message = arena_printf(
@@ -28,10 +32,49 @@ static void check_paused(struct findings *all, const struct json_value *paused)
                                        .cause = text_of(paused, "cause"), .advice = advice});
 }
 
+// `counts` is an entry of source_counts().
+static void check_source(struct findings *all, const struct json_value *counts)
+{
+    const char *name = text_of(counts, "name");
+    int64_t read = value_integer(counts, "read");
+    if (json_bool(json_get(counts, "waits_for_schema")))
+        findings_add(
+            all, (struct finding){
+                     SEVERITY_ERROR, "source_paused",
+                     arena_printf(all->arena, "Source %s waits for the schema of an event.", name),
+                     .advice = "Look for schema_registry.failed in the pods' logs.",
+                     .effect_of = ROLE_OUTAGE});
+    else if (read >= MANY_EVENTS && value_integer(counts, "selected") == 0)
+        findings_add(all, (struct finding){
+                              SEVERITY_NOTE, "source_unselected",
+                              arena_printf(all->arena,
+                                           "Source %s has selected none of the %lld events that "
+                                           "the running pods have read.",
+                                           name, (long long)read),
+                              .advice = "Check filter and filter_value, and whether an earlier "
+                                        "source takes the events."});
+}
+
+static void check_lag(struct findings *all)
+{
+    int64_t lag = value_integer(all->status, "lag");
+    if (lag > LARGE_LAG)
+        findings_add(all,
+                     (struct finding){
+                         SEVERITY_NOTE, "kafka_lag",
+                         arena_printf(all->arena, "%lld records wait in Kafka.", (long long)lag),
+                         .advice = "If this lasts, add capacity. Kafka removes records at the "
+                                   "end of their retention, even unread ones.",
+                         .effect_of = ROLE_STOPS_ALL | ROLE_OUTAGE});
+}
+
 void findings_of_intake(struct findings *all)
 {
     for (struct json_iter it = json_iter(json_get(all->status, "paused_sources")); json_next(&it);)
         check_paused(all, it.value);
     for (struct json_iter it = json_iter(json_get(all->facts, "expired_records")); json_next(&it);)
         check_expired(all, it.value);
+    for (struct json_iter it = json_iter(json_get(all->status, "sources")); json_next(&it);)
+        check_source(all, it.value);
+    check_lag(all);
 }

@@ -95,6 +95,7 @@ static const struct json_value *old_key_queue(const struct findings *all, const 
 }
 
 // A key's runs are meant to wait for the one before, however long that takes, so only growth warns.
+// An override that admits no run is like a pause.
 static void add_key_backlog(struct findings *all, const struct json_value *handler)
 {
     const char *name = text_of(handler, "name");
@@ -103,13 +104,17 @@ static void add_key_backlog(struct findings *all, const struct json_value *handl
         arena_printf(all->arena, "Handler %s has %s waiting behind keys.%s%s", name,
                      findings_count(all, value_integer(handler, "key_backlog"), "run"),
                      old != NULL ? " " : "", old != NULL ? trend_sentence(all, old) : "");
+    const struct json_value *override = json_get(json_get(all->facts, "overridden_queues"), name);
+    bool warns = has_text(old, "trend", "growing") ||
+                 (override != NULL && value_integer(override, "value") == 0);
     findings_add(
-        all, (struct finding){has_text(old, "trend", "growing") ? SEVERITY_WARNING : SEVERITY_NOTE,
-                              "key_backlog", message,
+        all, (struct finding){warns ? SEVERITY_WARNING : SEVERITY_NOTE, "key_backlog", message,
+                              .cause = text_of(override, "sentence"),
                               .since = findings_time_ago(all, json_get(handler, "oldest_seconds")),
                               .trend = text_of(old, "trend"),
                               .command = arena_printf(all->arena, "holdfast queues %s", name),
-                              .handler = name, .role = ROLE_BACKLOG, .effect_of = ROLES_DELAYING,
+                              .handler = name, .role = ROLE_BACKLOG,
+                              .effect_of = override != NULL ? 0 : ROLES_DELAYING,
                               .through_calls = true});
 }
 
@@ -164,19 +169,18 @@ static void add_schedule(struct findings *all, const struct json_value *schedule
 {
     const char *name = text_of(schedule, "name"), *tenant = text_of(schedule, "tenant_id");
     const struct json_value *run = json_get(schedule, "run");
-    const char *of_tenant =
-        strcmp(tenant, "default") == 0 ? "" : arena_printf(all->arena, " of tenant %s", tenant);
-    struct finding f = {
-        SEVERITY_ERROR,
-        "schedule_overdue",
-        arena_printf(all->arena, "Schedule %s%s should have fired and has not.", name, of_tenant),
-        .since = text_of(schedule, "since"),
-        .command = "holdfast schedule list",
-        .handler = text_of(schedule, "handler"),
-        .example = run,
-        .action = value_with_text(all->arena, findings_action(all, "pause", "schedule", name),
-                                  "tenant", span_of(tenant)),
-        .effect_of = ROLE_STOPS_ALL | ROLE_BAD_WORKER | ROLE_NO_WORKER};
+    struct finding f = {SEVERITY_ERROR,
+                        "schedule_overdue",
+                        arena_printf(all->arena, "Schedule %s should have fired and has not.",
+                                     findings_schedule_name(all, schedule)),
+                        .since = text_of(schedule, "since"),
+                        .command = "holdfast schedule list",
+                        .handler = text_of(schedule, "handler"),
+                        .example = run,
+                        .action = value_with_text(all->arena,
+                                                  findings_action(all, "pause", "schedule", name),
+                                                  "tenant", span_of(tenant)),
+                        .effect_of = ROLE_STOPS_ALL | ROLE_BAD_WORKER | ROLE_NO_WORKER};
     if (has_text(schedule, "state", "error")) {
         f.cause = text_of(schedule, "error");
         f.effect_of = 0;

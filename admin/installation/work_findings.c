@@ -1,7 +1,8 @@
 // The findings about runs and calls: those that fail, grouped by error, and those in a long step.
 #include "admin/installation/findings_int.h"
 
-enum { GROUPED = 1000, LISTED = 5 }; // the items read, and the findings shown, of each kind
+enum { GROUPED = 1000 }; // the items read of each kind, as in finding_facts()
+enum { LONG_STEP_EXAMPLES = 5 };
 
 // When retried work stops being a note; see retry_severity().
 enum { LASTING_ATTEMPTS = 3, MANY_ATTEMPTS = 5 };
@@ -41,21 +42,6 @@ struct failing {
 static bool is_of_runs(const struct failing_state *s)
 {
     return strcmp(s->list, "runs") == 0;
-}
-
-static const char *cause_of(const struct findings *all, const struct json_value *group)
-{
-    const struct json_value *error = json_get(group, "error");
-    struct span step = value_text(error, "step"), message = value_text(error, "message");
-    if (message.n == 0)
-        message = value_text(error, "reason");
-    return step.n > 0 ? arena_printf(all->arena, "%.*s (step %s)", SPAN_ARG(message), step.p)
-                      : message.p;
-}
-
-static const struct json_value *deploy_of(const struct findings *all, const char *handler)
-{
-    return json_get(json_get(all->facts, "deploys"), handler);
 }
 
 // A sentence if the tool is suspended because its calls fail, otherwise "".
@@ -127,7 +113,7 @@ static void add_failing(struct findings *all, const struct failing *work, struct
     f.role = ROLE_FAILING | (*suspension != '\0' ? ROLE_HOLD : 0);
     if (of_runs) {
         f.handler = work->name;
-        f.deploy = deploy_of(all, work->name);
+        f.deploy = findings_failing_build(all, &f);
     } else {
         f.tool = work->name;
         f.handlers = findings_callers(all, work->name);
@@ -143,18 +129,6 @@ static void add_failing(struct findings *all, const struct failing *work, struct
 static const char *subject_of(const struct failing_state *s, const struct json_value *group)
 {
     return value_text(group, is_of_runs(s) ? "handler" : "tool").p;
-}
-
-static void add_more(struct findings *all, enum severity severity, const char *kind, size_t n,
-                     const char *what)
-{
-    if (n > LISTED)
-        findings_add(all,
-                     (struct finding){
-                         severity, kind,
-                         arena_printf(all->arena, "And %s of %s.",
-                                      findings_count(all, (int64_t)n - LISTED, "more group"), what),
-                         .command = "holdfast failures"});
 }
 
 // Its state is NULL if the group needs no attention.
@@ -178,27 +152,31 @@ static struct failing failing_of(const struct findings *all, const char *list,
 // One finding for each error, the most severe first, when all failing work could be read.
 static void add_groups(struct findings *all, const struct json_value *failing, const char *list)
 {
-    size_t n = 0;
-    enum severity unlisted = SEVERITY_NOTE;
+    const char *kind = arena_printf(all->arena, "failing_%s", list);
+    size_t listed = 0, unlisted = 0;
+    enum severity worst_unlisted = SEVERITY_NOTE;
     for (enum severity severity = SEVERITY_ERROR; severity < SEVERITIES; severity++)
         for (struct json_iter it = json_iter(json_get(failing, list)); json_next(&it);) {
             const struct failing work = failing_of(all, list, it.value);
             if (work.state == NULL || severity_of(all, &work) != severity)
                 continue;
-            if (n == LISTED)
-                unlisted = severity;
-            if (n++ < LISTED)
-                add_failing(all, &work,
-                            (struct finding){.cause = cause_of(all, it.value),
-                                             .since = value_text(it.value, "failing_since").p,
-                                             .group = value_text(it.value, "group").p,
-                                             .example = json_get(it.value, "example"),
-                                             .effect_of = was_interrupted(it.value)
-                                                              ? ROLE_BAD_WORKER | ROLE_NO_WORKER
-                                                              : 0});
+            if (!findings_has_room(all, kind, work.name, listed)) {
+                if (unlisted++ == 0)
+                    worst_unlisted = severity;
+                continue;
+            }
+            listed++;
+            add_failing(all, &work,
+                        (struct finding){.cause = findings_error_text(all, it.value),
+                                         .since = value_text(it.value, "failing_since").p,
+                                         .group = value_text(it.value, "group").p,
+                                         .example = json_get(it.value, "example"),
+                                         .effect_of = was_interrupted(it.value)
+                                                          ? ROLE_BAD_WORKER | ROLE_NO_WORKER
+                                                          : 0});
         }
-    add_more(all, unlisted, arena_printf(all->arena, "failing_%s", list), n,
-             arena_printf(all->arena, "failing %s", list));
+    findings_add_more(all, worst_unlisted, kind, unlisted,
+                      arena_printf(all->arena, "failing %s", list));
 }
 
 // Otherwise one for each handler or tool, with its commonest error among those that were read.
@@ -216,7 +194,7 @@ static void add_totals(struct findings *all, const struct json_value *failing)
                  f.example == NULL && json_next(&g);)
                 if (strcmp(work.name, subject_of(s, g.value)) == 0 &&
                     span_eq_text(value_text(g.value, "state"), s->state)) {
-                    f.cause = cause_of(all, g.value);
+                    f.cause = findings_error_text(all, g.value);
                     f.example = json_get(g.value, "example");
                     if (value_integer(g.value, "count") >= work.count)
                         work.attempts = value_integer(g.value, "most_attempts");
@@ -250,28 +228,6 @@ static void add_suspensions(struct findings *all)
                          .since = findings_time_ago(all, json_get(it.value, "oldest_seconds")),
                          .tool = tool, .handlers = findings_callers(all, tool), .role = ROLE_HOLD});
     }
-}
-
-static void add_failed(struct findings *all, const struct json_value *failures)
-{
-    bool complete = json_bool(json_get(failures, "complete"));
-    for (struct json_iter it = json_iter(json_get(failures, "items"));
-         json_next(&it) && it.index < LISTED;) {
-        const char *handler = value_text(it.value, "handler").p;
-        const char *runs = findings_count(all, value_integer(it.value, "count"), "run");
-        findings_add(
-            all, (struct finding){
-                     SEVERITY_WARNING, "failed_runs",
-                     arena_printf(all->arena, "%s%s of handler %s failed in the last hour.",
-                                  complete ? "" : "At least ", runs, handler),
-                     .cause = cause_of(all, it.value),
-                     .since = complete ? value_text(it.value, "first_at").p : NULL,
-                     .command = "holdfast failures --ended-since 1h", .handler = handler,
-                     .group = value_text(it.value, "group").p,
-                     .example = json_get(it.value, "example"), .deploy = deploy_of(all, handler)});
-    }
-    add_more(all, SEVERITY_WARNING, "failed_runs", (size_t)value_integer(failures, "groups"),
-             "failed runs");
 }
 
 static void add_long_step(struct findings *all, const struct json_value *row, bool with_example)
@@ -321,7 +277,7 @@ void findings_of_work(struct findings *all)
         add_totals(all, failing);
     }
     add_suspensions(all);
-    add_failed(all, failures);
+    findings_of_failed_runs(all, failures);
     for (struct json_iter it = json_iter(json_get(all->facts, "long_steps")); json_next(&it);)
-        add_long_step(all, it.value, it.index < LISTED);
+        add_long_step(all, it.value, it.index < LONG_STEP_EXAMPLES);
 }

@@ -26,6 +26,7 @@ interface Queue extends TaskReference, Record<"kind" | "name" | "waits_for" | "s
   key: string | null;
   waiting: number;
   tenant_paused: boolean;
+  held_by: string | null;
   stopped: boolean;
 }
 
@@ -72,7 +73,7 @@ interface Status {
   paused_tenants: Pausable[];
   lag: number | null;
   pods: { name: string; version: string | null; running: number; handlers: { name: string; slots: number; busy: number }[] }[];
-  handlers: (Pausable & { ready: number; key_backlog: number; running: number; oldest_seconds: number; pods: number; down: boolean })[];
+  handlers: (Pausable & { ready: number; key_backlog: number; stopped_keys: number; running: number; oldest_seconds: number; pods: number; down: boolean })[];
   outages: { dependency: string; pods?: string[]; detail?: string; message: string }[];
   workers: { service: string; build: string; process: string; pod: string; state: string; slots: number | null; runs: number; calls: number; stuck: string[] }[];
   workers_down: { name: string; handlers: string[]; tools: string[]; detail: string; output: string | null }[];
@@ -80,6 +81,7 @@ interface Status {
     prepared: number;
     dispatching: number;
     needs_approval: boolean;
+    no_worker: boolean;
     budget?: { kind: string; limit: number; used: number; waiting: number };
     pending_approvals: number;
     running: number;

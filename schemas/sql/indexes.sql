@@ -76,3 +76,9 @@ CREATE INDEX IF NOT EXISTS flow_keys_limit_idx ON @schema@.flow_keys (limit_key)
 
 -- A run that a signal starts after a failure would otherwise read the task's whole mailbox; see close_for_submissions().
 CREATE INDEX IF NOT EXISTS signals_plain_idx ON @schema@.signals (tenant_id, task_id) WHERE consumed_by IS NULL AND start IS NULL;
+
+-- The undos that may have left their effect in place; see failed_undos_by_tool().
+CREATE INDEX IF NOT EXISTS tool_operations_undo_ended_idx ON @schema@.tool_operations (status, created_at)
+    WHERE detached AND compensates IS NOT NULL
+      AND (status IN ('failed_final', 'cancelled') OR (status = 'succeeded' AND step_id LIKE '%.remote_cancel'));
+DROP INDEX IF EXISTS @schema@.tool_operations_undo_failed_idx;

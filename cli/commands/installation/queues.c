@@ -22,6 +22,11 @@ static void print_queue(const struct invocation *inv, const struct json_value *q
            field_text(q, "since"), field_line(q, "task_id", arena),
            json_bool(json_get(q, "stopped")) ? "  (stops the key; retry or skip it)" : "",
            json_bool(json_get(q, "tenant_paused")) ? "  (tenant paused)" : "");
+    if (!span_is_null(value_text(q, "held_by"))) {
+        printf("%10s", "");
+        print_safely(stdout, field_line(q, "held_by", arena));
+        putchar('\n');
+    }
 }
 
 int command_queues(struct invocation *inv)

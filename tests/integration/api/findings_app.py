@@ -28,6 +28,20 @@ def shop():
     async def buy(ctx, job: dict) -> None:
         await ctx.call("call", {"quote": quote, "ship": ship}[job["tool"]], job)
 
+    @app.tool
+    async def charge(call, request: dict) -> None:
+        pass
+
+    @app.tool
+    async def refund(call, request: dict) -> None:
+        if Path("blocked").exists():
+            raise holdfast.Rejected("balance too low")
+
+    @app.task
+    async def order(ctx, job: dict) -> None:
+        await ctx.call("charge", charge, job, undo=holdfast.Undo(refund, job))
+        await ctx.signal("packed")
+
     @app.task(max_concurrency=1)
     async def print_badge(ctx, job: dict) -> None:
         await ctx.step("print", blocked)
@@ -77,4 +91,10 @@ def billing():
         pass
 
 
-{"shop": shop, "media": media, "billing": billing}[os.environ["SERVICE"]]()
+def dunning():
+    @app.task(schedule="@yearly", schedule_name="reminders", schedule_time_zone="America/NewYork")
+    async def remind(ctx, job: dict) -> None:
+        pass
+
+
+{"shop": shop, "media": media, "billing": billing, "dunning": dunning}[os.environ["SERVICE"]]()

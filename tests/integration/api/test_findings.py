@@ -5,8 +5,10 @@ The tests move stored times back instead of waiting, except where a worker measu
 
 import contextlib
 import itertools
+import json
 import re
 import signal
+import socket
 import sys
 import tempfile
 import time
@@ -202,6 +204,30 @@ def frozen_worker(site):
     site.cli("bulk", "cancel", "--handler", "approve", "--reason", "test")
 
 
+def refused_refund(site):
+    [task] = submit(site, "order")
+    await_count(site, 1, "agent_runs WHERE handler = 'order' AND wait_signal IS NOT NULL")
+    with blocked(site):
+        site.cli("cancel", task)
+        yield
+    site.cli("rollback", task, "--resend", "--reason", "the balance is back")
+
+
+def misspelled_time_zone(site):
+    with service(site, "dunning"):
+        yield
+
+
+def worker_with_an_old_sdk(site):
+    with socket.socket(socket.AF_UNIX) as worker:
+        worker.connect(str(site.folder / "socket"))
+        worker.sendall(f"0 hello {json.dumps({'protocol': 0, 'service': 'media'})}\n".encode())
+        assert "refused" in worker.makefile().read()
+    yield
+    with service(site, "media"):
+        pass
+
+
 # The incident, the kind and severity of its finding, and what `holdfast status` must say.
 INCIDENTS = [
     (runs_behind_max_concurrency, "backlog", "warning", r"print_badge is behind; 3 runs.*max_concurrency of 1"),
@@ -213,6 +239,9 @@ INCIDENTS = [
     (step_without_progress, "long_step", "warning", r"1 run of handler resize .* without progress"),
     (runs_that_keep_failing, "failing_runs", "error", r"2 runs of handler onboard keep failing.*attempts in.*KeyError"),
     (malformed_record, "dead_letters", "warning", r"1 dead letter .*dlq dismiss"),
+    (refused_refund, "undos_failed", "error", r"1 undo through tool refund did not succeed, so its effect stands"),
+    (misspelled_time_zone, "schedule_invalid", "error", r"reminders cannot fire as declared.*America/NewYork"),
+    (worker_with_an_old_sdk, "pod_problem", "error", r"was refused \(media\).*upgrade the SDK"),
     (frozen_worker, "worker_unresponsive", "error", r"service shop .* does not respond.*effect .*onboard"),
 ]
 

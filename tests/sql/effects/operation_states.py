@@ -67,6 +67,10 @@ def adopted(db):
 
 
 def failed_undos(db):
+    """The rows of the view, which the findings must count too."""
+    facts = db.one("SELECT @schema@.finding_facts(NULL, NULL)")
+    counted = facts["waiting_undos"] + sum(tool["count"] for tool in facts["failed_undos"])
+    assert counted == db.one("SELECT count(*) FROM @schema@.failed_undos"), facts["failed_undos"]
     return [
         (r.operation_id, r.undo, r.state, r.undone_by)
         for r in db.sql("SELECT * FROM @schema@.failed_undos ORDER BY operation_id")

@@ -159,3 +159,15 @@ def test_the_pages_and_the_overview_find_the_same_pile_up(db, ended, pile):
         assert (found and (found["submitted"], found["ended"])) == pile
         assert call(db, "admin_rollups", kind="handler")["items"][0]["piled_up"] == found
         assert [trend["piled_up"] for trend in facts(db)["trends"]] == ([found] if found else [])
+
+
+@pytest.mark.parametrize(("held", "is_pile"), [(1, False), (9, False), (10, True)])
+def test_a_few_open_runs_are_no_pile(db, held, is_pile):
+    db.sql("SELECT @schema@.count_rollups(now() - interval '1 day', now() - interval '1 day')")
+    db.sql(
+        """INSERT INTO @schema@.rollups
+           SELECT 'handler', '', 'plan', 60, date_trunc('minute', now()) - interval '5 min', 0, 'infinity', %s,
+                  0, 0, 0, 0, 0, 0""",
+        held,
+    )
+    assert bool(facts(db)["trends"]) == is_pile

@@ -20,7 +20,7 @@ BEGIN
     PERFORM @schema@.count_rollups(v_next, v_last + v_step);
     FOR v_at IN SELECT generate_series(v_next, least(v_last, v_next + interval '1 min'), v_step)
                 UNION SELECT v_last ORDER BY 1 LOOP
-        v_failing := coalesce(v_failing, @schema@.count_failing_runs());
+        v_failing := coalesce(v_failing, @schema@.count_failing_runs() + @schema@.count_failing_calls());
         WITH ended AS (
             SELECT h.kind, h.at, h.run_id FROM @schema@.run_events h
              WHERE h.kind = ANY (ARRAY(SELECT unnest('{succeeded,failed,cancelled}'::text[]))) -- keeps the index condition
@@ -84,10 +84,11 @@ END $$;
 -- Also records "config", "outages", "tool_slots", "workers" and "worker_errors", and returns {others}:
 -- the sources of other pods (other_sources).
 -- "handler_builds" maps handlers without an SDK to their builds; for "overdue", see failing/overdue.sql.
+-- For "problems", see record_problems().
 -- Passes "token" and "schedules" to declare_schedules(), and returns its errors as {schedule_errors}.
 -- With "expects", returns {undeclared, has_workers}. See also note_availability().
--- Errors: 25001. Locks: the pod's row of pod_reports, then those of retry_after_deploy(), resume_build_waits() and
--- declare_schedules().
+-- Errors: 25001. Locks: the pod's row of pod_reports, then those of retry_after_deploy(), resume_build_waits(),
+-- record_problems() and declare_schedules().
 CREATE OR REPLACE FUNCTION @iface@.pod_report(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -126,6 +127,7 @@ BEGIN
         IF EXISTS (SELECT FROM @schema@.build_waits w WHERE w.recheck_at IS NOT NULL) THEN
             PERFORM @schema@.resume_build_waits(t);
         END IF;
+        PERFORM @schema@.record_problems(t, p_query);
         PERFORM @schema@.sample_activity(t);
     EXCEPTION WHEN disk_full THEN
         NULL; -- the report, which names the full disk, usually fits in its page

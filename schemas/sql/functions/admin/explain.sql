@@ -117,8 +117,7 @@ BEGIN
             format('Calls to tool %s are on hold until %s (%s).', o.tool_name, date_trunc('second', p.held_until), p.hold_reason),
             'Wait, or fix the cause and run holdfast tool resume ' || o.tool_name,
             @schema@.advised('resume', 'tool', o.tool_name))
-        WHEN NOT EXISTS (SELECT FROM @schema@.registry g
-                          WHERE g.kind = 'tool' AND g.name = o.tool_name AND g.seen_at > now() - interval '90 s')
+        WHEN NOT @schema@.is_tool_declared(o.tool_name)
             THEN @schema@.wait_reason('no_tool_pod', format('No running pod declares tool %s.', o.tool_name),
                                       'Start a pod that has this tool.')
         WHEN @schema@.lacks_worker(o.tool_name)

@@ -24,6 +24,21 @@ BEGIN
                             WHERE d.kind = 'handler' AND d.name = x.name AND d.build <> x.build OFFSET 0));
 END $$;
 
+-- recent_deploys: maps each handler whose build was replaced within a day to its last ten deploys of that day, newest
+-- first, as [{build, at, of_worker}]. Only the builds of SDK workers are known for each run.
+CREATE OR REPLACE FUNCTION @schema@.recent_deploys() RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT jsonb_object_agg(x.name, x.deploys[:10])
+              FROM (SELECT d.name, min(d.build) AS build,
+                           array_agg(jsonb_build_object('build', d.build, 'at', d.at, 'of_worker', d.build IN (
+                               SELECT b.build FROM @schema@.pod_builds b)) ORDER BY d.at DESC) AS deploys
+                      FROM @schema@.deploys d
+                     WHERE d.kind = 'handler' AND d.at > now() - interval '1 day' GROUP BY d.name) x
+             WHERE EXISTS (SELECT FROM @schema@.deploys d
+                            WHERE d.kind = 'handler' AND d.name = x.name AND d.build <> x.build OFFSET 0));
+END $$;
+
 -- recent_trends: [{kind, name, slower, piled_up}] of what the last hour's pages of handlers and tools flag.
 CREATE OR REPLACE FUNCTION @schema@.recent_trends() RETURNS jsonb
 LANGUAGE plpgsql STABLE @plan_queue@ AS $$
@@ -61,12 +76,13 @@ BEGIN
          WHERE h.name IS NOT NULL GROUP BY c.name) g);
 END $$;
 
--- finding_facts: p_failing is the result of failing_counts().
+-- finding_facts: p_failing is the result of failing_counts(), and p_tools the tools of stats_of_operations().
+--   errors       the rows of workflow_problems() that have an error
 --   long_steps   [{handler, count, since, run_id}] of the runs that have been executing for over a minute without
 --                saving progress, oldest first
 --   builds       maps "SERVICE BUILD" to {handlers, tools} for the workers that live pods report. Services that
 --                are started from one folder have the same build.
-CREATE OR REPLACE FUNCTION @schema@.finding_facts(p_failing jsonb) RETURNS jsonb
+CREATE OR REPLACE FUNCTION @schema@.finding_facts(p_failing jsonb, p_tools jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
 BEGIN
     RETURN jsonb_build_object(
@@ -77,6 +93,16 @@ BEGIN
         'last_pod_at', @schema@.last_pod_seen(), 'queues', @schema@.old_queues(),
         'schedules', @schema@.overdue_schedules(), 'trends', @schema@.recent_trends(),
         'expired_records', @schema@.recently_expired_records(),
+        'pod_problems', @schema@.reported_problems(), 'overridden_queues', @schema@.overridden_queues(),
+        'failed_undos', @schema@.failed_undos_by_tool(), 'failed_handlers', @schema@.failed_handlers(1000),
+        'recent_deploys', @schema@.recent_deploys(),
+        'purge_lag_seconds', @schema@.purge_lag(), 'toast', @schema@.toast_use(),
+        'errors', ARRAY(SELECT to_jsonb(p) FROM @iface@.workflow_problems() p WHERE p.error IS NOT NULL),
+        'contradicted', (SELECT jsonb_object_agg(tool ->> 'tool', tool -> 'contradicted')
+                           FROM jsonb_array_elements(p_tools) tool WHERE tool -> 'contradicted' > '0'),
+        'stalled_tasks', (SELECT jsonb_build_object('count', count(*), 'since', min(s.since))
+                            FROM (SELECT x.since FROM @schema@.stalled_tasks x WHERE x.stopped_by IS NULL
+                                   LIMIT 10000) s),
         'oldest_event_at', (SELECT min(e.at) FROM @schema@.outbox_events e),
         'builds', (
             SELECT jsonb_object_agg(coalesce(b.service, b.worker) || ' ' || b.build,

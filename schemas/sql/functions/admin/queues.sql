@@ -49,6 +49,8 @@ BEGIN
                                WHEN q.kind = 'handler' AND v_values THEN (SELECT k.label FROM @schema@.flow_keys k WHERE k.key = q.key::uuid) END,
                    'task_id', (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = q.run_id),
                    'tenant_paused', q.tenant_id = ANY (@schema@.paused_tenants()),
+                   'held_by', @schema@.queue_hold(q.kind, q.name, q.tenant_id,
+                       CASE WHEN q.kind = 'handler' AND q.waits_for = 'key' THEN q.key::uuid END),
                    'call', (SELECT jsonb_build_object('operation_id', o.operation_id, 'tool_name', o.tool_name, 'compensates', o.compensates,
                                                       'key_by', o.declaration -> 'key_by', 'request', o.request_body::text)
                             FROM @schema@.tool_operations o

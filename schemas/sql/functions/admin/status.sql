@@ -65,7 +65,8 @@ BEGIN
         SELECT p.tool_name AS name, coalesce(o.prepared + o.unsent, 0) AS prepared, coalesce(o.dispatching, 0) AS dispatching,
                coalesce(o.running, 0) AS running, coalesce(o.unknown, 0) AS unknown,
                p.paused, p.paused_by, p.pause_reason, p.held_until, p.hold_reason,
-               coalesce(o.approvals_pending, 0) AS pending_approvals, @schema@.lacks_worker(p.tool_name) AS no_worker,
+               coalesce(o.approvals_pending, 0) AS pending_approvals,
+               @schema@.lacks_worker(p.tool_name) OR NOT @schema@.is_tool_declared(p.tool_name) AS no_worker,
                EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = p.tool_name AND a.required)
                    AS needs_approval, o.budget
           FROM @iface@.tool_pauses() p
@@ -86,7 +87,7 @@ BEGIN
                'workers_down', @schema@.workers_down(), 'workers', @schema@.worker_processes(),
                'undeclared', @schema@.undeclared_on_pods(), 'overdue', @schema@.overdue_plugins(),
                'failing', (SELECT coalesce(sum((f ->> 'count')::bigint), 0) FROM jsonb_array_elements(v_failing) f
-                           WHERE f ->> 'state' <> 'tool_held'),
+                           WHERE f ->> 'state' NOT IN ('tool_held', 'run_replaced')),
                'has_losses', @schema@.has_losses(),
                'diverged_runs', (SELECT count(DISTINCT w.run_id) FROM @schema@.build_waits w),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),
@@ -101,6 +102,6 @@ BEGIN
                'tools', ARRAY(SELECT to_jsonb(x) - CASE WHEN x.budget IS NULL THEN 'budget' ELSE '' END
                               FROM tools x ORDER BY x.name))
            || CASE WHEN p_query @> '{"findings": true}'
-                   THEN jsonb_build_object('facts', @schema@.finding_facts(v_failing)) ELSE '{}' END
+                   THEN jsonb_build_object('facts', @schema@.finding_facts(v_failing, v_operations.tools)) ELSE '{}' END
       FROM @schema@.gate_reason() g (reason);
 END $$;

@@ -22,6 +22,14 @@ BEGIN
        AND NOT EXISTS (SELECT FROM @schema@.live_builds('tool') b WHERE b.name = p_tool);
 END $$;
 
+-- is_tool_declared: whether a running pod has the tool. Pods register their tools every 30 seconds.
+CREATE OR REPLACE FUNCTION @schema@.is_tool_declared(p_tool text) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.registry g
+                   WHERE g.kind = 'tool' AND g.name = p_tool AND g.seen_at > now() - interval '90 s');
+END $$;
+
 -- builds_seen_by: maps each name that the owner's pod serves to {own: its build, live: all live builds}.
 CREATE OR REPLACE FUNCTION @schema@.builds_seen_by(p_owner text, p_kind text) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$

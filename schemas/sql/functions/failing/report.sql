@@ -98,6 +98,16 @@ BEGIN
                   WHERE w.kind = 'handler' AND @schema@.failing_state(w.run_id) IS NOT NULL) x);
 END $$;
 
+-- count_failing_calls: the number of calls in failing_counts(), without finding the state of each.
+CREATE OR REPLACE FUNCTION @schema@.count_failing_calls() RETURNS integer
+LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
+BEGIN
+    RETURN (SELECT count(*) FROM unnest(@schema@.open_tools()) tool, LATERAL (
+                SELECT @schema@.call_is_running(o) AS running FROM @schema@.tool_operations o
+                WHERE o.status = 'unknown' AND o.tool_name = tool LIMIT 10000) c
+            WHERE NOT c.running);
+END $$;
+
 -- failing_counts: [{state, name, count, oldest_seconds}], of the runs of failing_sample() and up to 10,000 calls of each tool.
 CREATE OR REPLACE FUNCTION @schema@.failing_counts() RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$

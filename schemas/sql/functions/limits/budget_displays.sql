@@ -33,28 +33,71 @@ BEGIN
                               WHERE c.account = p_account ORDER BY c.settled_at DESC LIMIT 1));
 END $$;
 
--- fullest_accounts: the accounts of one kind that have used most, of one tenant or all ('').
+-- has_own_override: whether an override for its key or its tenant applies to an account.
+CREATE OR REPLACE FUNCTION @schema@.has_own_override(p_kind text, b @schema@.budget_accounts) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN ((@schema@.override_of(p_kind, b.tool_name, b.tenant_id, b.account)).tenant_id <> '') IS TRUE;
+END $$;
+
+-- overridden_accounts: the accounts that have used the largest share of an override for their key or tenant. Of the
+-- tenants with an override, it examines the 10,000 accounts that have used most.
+CREATE OR REPLACE FUNCTION @schema@.overridden_accounts(p_tool text, p_per_key boolean, p_tenant text, p_limit integer)
+RETURNS SETOF @schema@.budget_accounts
+LANGUAGE plpgsql STABLE
+@plan_queue@
+AS $$
+DECLARE
+    v_kind constant text := @schema@.budget_kind(p_per_key);
+BEGIN
+    RETURN QUERY
+    WITH overrides AS MATERIALIZED (
+        SELECT o.tenant_id, o.key, o.value FROM @schema@.limit_overrides o
+        WHERE o.kind = v_kind AND o.name = p_tool AND o.tenant_id <> '' AND p_tenant IN ('', o.tenant_id)
+          AND o.until > statement_timestamp()
+    ), accounts AS (
+        SELECT x.b, o.value FROM overrides o
+        CROSS JOIN LATERAL (SELECT b FROM @schema@.budget_accounts b
+                            WHERE b.account = nullif(o.key, '')::uuid AND b.used > 0 OFFSET 0) x
+        UNION ALL
+        (SELECT b, (@schema@.override_of(v_kind, p_tool, b.tenant_id, b.account)).value FROM @schema@.budget_accounts b
+         WHERE b.tool_name = p_tool AND b.per_key = p_per_key AND b.used > 0
+           AND EXISTS (SELECT FROM overrides o WHERE o.key = '')
+           AND b.tenant_id = ANY (ARRAY(SELECT o.tenant_id FROM overrides o WHERE o.key = ''))
+         ORDER BY b.used DESC LIMIT 10000))
+    SELECT (x.b).* FROM (SELECT DISTINCT * FROM accounts) x ORDER BY (x.b).used / nullif(x.value, 0) DESC LIMIT p_limit;
+END $$;
+
+-- fullest_accounts: the accounts of one kind that have used the largest share of their limit, of one tenant or all
+-- (''). Those without an override of their own have one limit, so the index gives their order.
 CREATE OR REPLACE FUNCTION @schema@.fullest_accounts(a @schema@.approval_rules, p_per_key boolean, p_tenant text,
     p_limit integer) RETURNS jsonb[]
 LANGUAGE plpgsql STABLE
 @plan_queue@
 AS $$
+DECLARE
+    v_kind constant text := @schema@.budget_kind(p_per_key);
 BEGIN
     RETURN ARRAY(
-        SELECT jsonb_build_object('kind', @schema@.budget_kind(p_per_key), 'tenant_id', x.tenant_id, 'used', x.used,
-                                  'limit', @schema@.account_limit(a, p_per_key, x.tenant_id, x.account),
+        SELECT jsonb_build_object('kind', v_kind, 'tenant_id', x.tenant_id, 'used', x.used, 'limit', x.most,
                                   'task_id', @schema@.account_task(x.account))
-        FROM (SELECT * FROM (
-                  (SELECT * FROM @schema@.budget_accounts b
-                   WHERE b.tool_name = a.tool_name AND b.per_key = p_per_key AND p_tenant IN ('', b.tenant_id)
-                     AND b.used > 0 ORDER BY b.used DESC LIMIT p_limit)
+        FROM (SELECT y.account, y.tenant_id, y.used, m.most FROM (
+                  (SELECT * FROM (SELECT * FROM @schema@.budget_accounts b
+                                  WHERE b.tool_name = a.tool_name AND b.per_key = p_per_key
+                                    AND p_tenant IN ('', b.tenant_id) AND b.used > 0
+                                  ORDER BY b.used DESC LIMIT 10000) b
+                   WHERE NOT @schema@.has_own_override(v_kind, b) LIMIT p_limit)
+                  UNION ALL
+                  SELECT * FROM @schema@.overridden_accounts(a.tool_name, p_per_key, p_tenant, p_limit)
                   UNION ALL -- within an hour of an upgrade, the sweep gives every account its kind
                   (SELECT * FROM @schema@.budget_accounts b
                    WHERE b.tool_name = a.tool_name AND b.per_key IS NULL AND p_tenant IN ('', b.tenant_id)
                      AND b.used > 0 AND p_per_key = (a.budget_key_by IS NOT NULL)
                    ORDER BY b.per_key, b.used DESC LIMIT p_limit)) y
-              ORDER BY y.used DESC, y.tenant_id LIMIT p_limit) x
-        ORDER BY x.used DESC, x.tenant_id);
+              CROSS JOIN @schema@.account_limit(a, p_per_key, y.tenant_id, y.account) AS m(most)
+              GROUP BY 1, 2, 3, 4
+              ORDER BY y.used / nullif(m.most, 0) DESC, y.used DESC, y.tenant_id LIMIT p_limit) x
+        ORDER BY x.used / nullif(x.most, 0) DESC, x.used DESC, x.tenant_id);
 END $$;
 
 -- unreported_warning: a sentence if budget_of_result found no amount in the result that the tool's fullest account has

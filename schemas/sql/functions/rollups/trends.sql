@@ -31,6 +31,8 @@ END $$;
 --
 -- A handler's duration includes its waits for signals and timers, so only a tool's slowdown is a warning. Open runs
 -- have no duration yet, so only a pile-up shows them. Those of the last two intervals may not have had time to end.
+-- Fewer than ten are no pile. The factor is that of the two medians, although times below 50 ms count as 50 ms for
+-- finding the rise and for its severity.
 CREATE OR REPLACE FUNCTION @schema@.rollup_trends(p_kind text, p_tenant text, p_name text, p_seconds integer,
     p_from timestamptz, p_until timestamptz, p_step interval) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
@@ -51,12 +53,14 @@ BEGIN
     SELECT array_agg(x.at ORDER BY x.at) AS times, array_agg(x.median ORDER BY x.at) AS medians,
            array_agg(x.succeeded ORDER BY x.at) AS counts,
            (SELECT CASE WHEN f.at < p_until - 2 * p_step THEN to_jsonb(f) END FROM shortfall f
-            WHERE f.submitted > 2 * f.ended ORDER BY f.submitted - 2 * f.ended DESC, f.at DESC LIMIT 1) AS pile
+            WHERE f.submitted > 2 * f.ended AND f.submitted - f.ended >= 10
+            ORDER BY f.submitted - 2 * f.ended DESC, f.at DESC LIMIT 1) AS pile
     INTO s FROM steps x WHERE x.median IS NOT NULL;
     rise := @schema@.largest_rise(s.medians, s.counts);
     RETURN jsonb_build_object('piled_up', s.pile, 'slower', CASE WHEN rise.o_index IS NOT NULL THEN jsonb_build_object(
         'at', greatest(p_from, s.times[rise.o_index]
                                - p_step * round(rise.o_after / 1000 / extract(epoch FROM p_step))::float8),
-        'before_ms', rise.o_before, 'after_ms', rise.o_after, 'factor', floor(rise.o_factor),
+        'before_ms', rise.o_before, 'after_ms', rise.o_after,
+        'factor', round(rise.o_after / greatest(rise.o_before, 1)),
         'severity', CASE WHEN p_kind = 'tool' AND rise.o_factor >= 4 THEN 'warning' ELSE 'note' END) END);
 END $$;
