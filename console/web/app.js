@@ -58,7 +58,7 @@ async function load() {
   const { section, id, path, query } = currentLocation();
   const page = id ? section?.item : section?.index;
   if (!page) throw new Problem(404, "There is no page at this address.");
-  const wanted = { quick: "true", findings: path === "/" ? "true" : null };
+  const wanted = { quick: "true", findings: /^\/(handlers|tools|$)/.test(path) ? "true" : null };
   /** @type {Promise<Status>} */
   const status = session?.tenants ? Promise.reject(new Problem(403, "The status covers all tenants.")) : get("/status", wanted);
   // Most pages need the status only for the sidebar, and work without it.
@@ -108,7 +108,7 @@ async function refresh() {
       dependencies,
       status && outageBanners(status),
     ];
-    patch(byId("alerts"), !status?.findings && banners); // the findings include them
+    patch(byId("alerts"), !(status?.findings && currentLocation().path === "/") && banners); // the overview's findings include them
     drawSidebar(status);
     draw(view, Date.now());
   } catch (error) {

@@ -4,7 +4,10 @@ import { card } from "./components.js";
 import { h, patch } from "./dom.js";
 import { compact, duration, interval } from "./format.js";
 
-/** @template P @typedef {{name: string, tone: string, value: (point: P) => number | null}} Series */
+/**
+ * The legend shows `now` if it is given, and otherwise the value of the last interval.
+ * @template P @typedef {{name: string, tone: string, value: (point: P) => number | null, now?: number}} Series
+ */
 /**
  * @template [P=Point]
  * @typedef {object} Period Times are Unix milliseconds.
@@ -53,9 +56,9 @@ export function chart(title, period, unit, series) {
     }),
   );
 
-  const readout = (/** @type {P | undefined} */ point) =>
-    series.map(({ name, tone, value }) => {
-      const number = point && value(point);
+  const readout = (/** @type {P | undefined} */ point, isLatest = false) =>
+    series.map(({ name, tone, value, now }) => {
+      const number = isLatest && now !== undefined ? now : point && value(point);
       return h("span", { class: tone }, h("i.swatch"), name, h("b", {}, number == null ? "–" : format(number)));
     });
 
@@ -97,5 +100,5 @@ export function chart(title, period, unit, series) {
     h("div.x-axis", {}, times.map(({ at, label }) => h("span", { style: `left:${x(at)}%` }, label))),
     logarithmic && values.length > 0 && h("span.scale", {}, "log scale"),
   );
-  return card(title, figure, h("div.legend", {}, readout(points.findLast((point) => series[0].value(point) !== null))));
+  return card(title, figure, h("div.legend", {}, readout(points.findLast((point) => series[0].value(point) !== null), true)));
 }

@@ -3,6 +3,7 @@ import { get, session } from "./api.js";
 import { badge, small, tabs } from "./components.js";
 import { h } from "./dom.js";
 import { compact, duration } from "./format.js";
+import { handlerBadge, isHeld, toolBadge } from "./states.js";
 
 const WINDOWS = { "1 h": "", "6 h": "21600", "24 h": "86400", "7 d": "604800" };
 
@@ -56,19 +57,17 @@ export function sparkline(values, tone) {
 /** The live counts and state of a handler or tool. They are not known by tenant. @param {Route} route @param {Kind} kind */
 export async function liveStates(route, kind) {
   const status = tenantOf(route) ? undefined : await route.status.catch(() => undefined);
-  const handlers = (status?.handlers ?? []).map((one) => ({
-    ...one,
-    queued: one.ready + one.key_backlog,
-    problem: one.down ? "down" : !one.pods && "no pod",
-  }));
-  const tools = (status?.tools ?? []).map((one) => ({
-    ...one,
-    running: one.dispatching,
-    queued: one.prepared,
-    problem: Date.parse(one.held_until ?? "") > Date.parse(status?.now ?? "") && "suspended",
-  }));
-  return new Map((kind === "handler" ? handlers : tools).map((one) => [one.name, one]));
+  /** @type {{name: string, running: number, queued: number, stopped: boolean, badge: Child}[]} */
+  const states = !status
+    ? []
+    : kind === "handler"
+      ? status.handlers.map((one) => ({ ...one, queued: one.ready + one.key_backlog, stopped: one.paused, badge: handlerBadge(status, one) }))
+      : status.tools.map((one) => ({
+          ...one,
+          running: one.dispatching,
+          queued: one.prepared,
+          stopped: one.paused || isHeld(status, one),
+          badge: toolBadge(status, one),
+        }));
+  return new Map(states.map((one) => [one.name, one]));
 }
-
-/** @param {{paused: boolean, problem: string | false} | undefined} state */
-export const stateBadge = (state) => (state?.paused ? badge("paused", "warn") : state?.problem && badge(state.problem, "bad"));

@@ -5,20 +5,9 @@ import { badge, block, card, code, facts, link, notice, operationUrl, taskUrl, t
 import { h } from "./dom.js";
 import { moment, plural, relative } from "./format.js";
 
-const TONES = { error: "bad", warning: "warn", note: "info" };
+export const TONES = { error: "bad", warning: "warn", note: "info" };
 /** @type {Record<string, string>} */
 const ONSETS = { long_step: "No progress since", slower: "Since about", piled_up: "Since about" };
-/** @type {Record<string, string>} */
-const STATES = {
-  failing_runs: "failing",
-  failing_calls: "failing",
-  backlog: "behind",
-  no_slot: "behind",
-  key_backlog: "behind",
-  slower: "slower",
-  no_worker: "no worker",
-  worker_unresponsive: "unresponsive",
-};
 
 /** @param {Finding} finding @returns {[text: string, href: string] | undefined} */
 function linkOf({ kind, handlers: [handler], tool, group }) {
@@ -34,7 +23,7 @@ function linkOf({ kind, handlers: [handler], tool, group }) {
     long_step: ["Show the runs", runs({ executing: "true", order: "oldest" })],
     overdue: ["Show the runs", runs({ status: "running", order: "oldest" })],
     failing_runs: handler ? ["Show the runs", runs({ failing: "true", group, order: "oldest" })] : ["Show all groups", "#/failures"],
-    failed_runs: group
+    failed_runs: handler
       ? ["Show the runs", runs({ status: "failed", group, ended_since: "1h", latest: "true" })]
       : ["Show all groups", "#/failures?ended_since=1h"],
     failing_calls: ["Show the failures", "#/failures"],
@@ -62,7 +51,7 @@ function findingItem(finding) {
   const details = facts({
     [tool ? "Called by" : "Handler"]: handlers.length > 0 && handlers.map((name, i) => [i > 0 && ", ", link(path`#/handlers/${name}`, name)]),
     [ONSETS[finding.kind] ?? "Since"]: when(since),
-    "Last deploy": deploy && [when(deploy.at), " ", code(deploy.build)],
+    Build: deploy && [code(deploy.build), ", deployed ", when(deploy.at)],
   });
   const charts = tool ? path`#/tools/${tool}` : handlers.length === 1 && path`#/handlers/${handlers[0]}`;
   const links = [
@@ -96,14 +85,8 @@ export function findingsCard(findings) {
   return card(title, h("ul.findings", {}, findings.map(findingItem)), h("small", {}, plural(findings.length, "finding")));
 }
 
-/** The state of a handler or tool, from the worst warning or error about it. @param {Status} status @param {(finding: Finding) => boolean} concerns */
-export function findingBadge({ findings }, concerns) {
-  const worst = findings?.find((one) => one.severity !== "note" && one.kind in STATES && concerns(one));
-  return worst && badge(STATES[worst.kind], TONES[worst.severity]);
-}
-
 /** Failing work is coloured only once it is more than a note. @param {Status} status */
 export function failingTone({ findings }) {
-  const worst = findings?.find(({ kind, severity }) => STATES[kind] === "failing" && severity !== "note");
+  const worst = findings?.find(({ kind, severity }) => kind.startsWith("failing_") && severity !== "note");
   return worst && TONES[worst.severity];
 }

@@ -3,14 +3,14 @@ import { get, path, withQuery } from "../api.js";
 import { chart } from "../chart.js";
 import { badge, card, code, empty, link, small, table, tabs } from "../components.js";
 import { h } from "../dom.js";
-import { failingTone, findingBadge, findingsCard } from "../findings.js";
+import { failingTone, findingsCard } from "../findings.js";
 import { compact, count, duration, plural } from "../format.js";
-import { isDown } from "../outage.js";
+import { handlerBadge, isHeld, toolBadge } from "../states.js";
 
 const WINDOWS = { "5 min": "300", "15 min": "", "1 h": "3600", "6 h": "21600", "24 h": "86400" };
 
-/** @param {import("../chart.js").Period} period */
-function charts(period) {
+/** @param {import("../chart.js").Period} period @param {Status} status */
+function charts(period, status) {
   /** @param {"submitted" | "succeeded" | "failed" | "cancelled"} name */
   const rate = (name) => (/** @type {Point} */ point) => (point.seconds ? (60 * point[name]) / point.seconds : null);
   return [
@@ -19,9 +19,9 @@ function charts(period) {
       { name: "Succeeded", tone: "good", value: rate("succeeded") },
     ]),
     chart("Backlog", period, "count", [
-      { name: "Queued", tone: "warn", value: (point) => point.ready + point.key_backlog },
-      { name: "Running", tone: "info", value: (point) => point.running },
-      { name: "Failing", tone: "bad", value: (point) => point.failing },
+      { name: "Queued", tone: "warn", value: (point) => point.ready + point.key_backlog, now: status.runs.ready + status.key_backlog },
+      { name: "Running", tone: "info", value: (point) => point.running, now: status.runs.running },
+      { name: "Failing", tone: "bad", value: (point) => point.failing, now: status.failing },
     ]),
     chart("Latency", period, "duration", [
       { name: "p95", tone: "warn", value: (point) => point.p95_ms },
@@ -69,15 +69,10 @@ const pausedState = (item) => item.paused && [badge("paused", "warn"), small(`${
 
 /** @param {Status} status */
 function handlersAndTools(status) {
-  const { handlers, tools, now } = status;
-  const held = (/** @type {Status["tools"][number]} */ tool) => Date.parse(tool.held_until ?? now) > Date.parse(now);
+  const { handlers, tools } = status;
   const handlerTable = table(handlers, {
     Handler: ({ name }) => link(path`#/handlers/${name}`, name),
-    State: (handler) =>
-      pausedState(handler) ||
-      ((handler.down || isDown(status, "handlers", handler.name)) && badge("down", "bad")) ||
-      findingBadge(status, (one) => !one.tool && one.handlers.includes(handler.name)) ||
-      (handler.pods ? badge("active", "good") : badge("no pod", handler.ready ? "bad" : "neutral")),
+    State: (handler) => pausedState(handler) || handlerBadge(status, handler) || badge("active", "good"),
     Running: ({ running }) => count(running),
     Queued: ({ ready, key_backlog }) => count(ready + key_backlog),
     "Longest wait": ({ ready, key_backlog, oldest_seconds }) => (ready + key_backlog ? duration(1000 * oldest_seconds) : "–"),
@@ -87,9 +82,7 @@ function handlersAndTools(status) {
     Tool: ({ name }) => link(path`#/tools/${name}`, name),
     State: (tool) =>
       pausedState(tool) ||
-      (isDown(status, "tools", tool.name) && badge("down", "bad")) ||
-      (held(tool) && badge(tool.hold_reason ?? "suspended", "warn")) ||
-      findingBadge(status, (one) => one.tool === tool.name) ||
+      toolBadge(status, tool) ||
       (tool.needs_approval || tool.budget?.waiting
         ? h("a", { href: withQuery("#/approvals", { tool: tool.name }) }, badge(`${count(tool.pending_approvals)} to approve`, "wait"))
         : badge("active", "good")),
@@ -104,7 +97,7 @@ function handlersAndTools(status) {
         running && link(withQuery("#/operations", { tool: name, running: "true" }), count(running)),
     }),
     Unknown: ({ name, unknown }) => unknown && link(withQuery("#/operations", { tool: name }), count(unknown)),
-    Actions: (tool) => pauseAction("tool", tool.name, tool.paused || held(tool)),
+    Actions: (tool) => pauseAction("tool", tool.name, tool.paused || isHeld(status, tool)),
   });
   return h("div.stack.aligned", {}, handlerTable && card("Handlers", handlerTable), toolTable && card("Tools", toolTable));
 }
@@ -174,7 +167,7 @@ export async function overviewPage(route) {
     body: [
       findingsCard(status.findings ?? []),
       h("div.stats", {}, stats),
-      h("div.columns", {}, charts({ ...activity, from, to })),
+      h("div.columns", {}, charts({ ...activity, from, to }, status)),
       card("Pods", pods, small("Busy slots by handler")),
       pausedTenants(status),
       workersCard(status),

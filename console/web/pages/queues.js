@@ -22,6 +22,7 @@ export async function queuesPage(route) {
       stopped && [" ", badge("stopped", "bad")],
     ],
     Waiting: ({ waiting }) => count(waiting),
+    ...(items.some(({ held_by }) => held_by) && { "Held by": (/** @type {Queue} */ { held_by }) => held_by ?? "–" }),
     Since: ({ since }) => time(since),
     "Oldest task": taskLink,
     Actions: ({ tenant_id, tenant_paused }) => !session?.tenants && pauseAction("tenant", tenant_id, tenant_paused),

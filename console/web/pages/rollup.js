@@ -4,7 +4,7 @@ import { path, withQuery } from "../api.js";
 import { chart } from "../chart.js";
 import { card, code, here, link, notice, small, table, taskLink } from "../components.js";
 import { h } from "../dom.js";
-import { errorsOf, getFigures, liveStates, perMinute, percentiles, rateText, stateBadge, tenantOf, timeText, windowTabs } from "../figures.js";
+import { errorsOf, getFigures, liveStates, perMinute, percentiles, rateText, tenantOf, timeText, windowTabs } from "../figures.js";
 import { compact, count, dateTime, duration, minute, plural } from "../format.js";
 import { limitsCard } from "../limits.js";
 import { causesCard, trendNotices } from "../trends.js";
@@ -82,7 +82,7 @@ function budgetCard(budget, approvalsUrl) {
   });
   const each = (/** @type {number} */ limit) => `${count(limit)} in any ${duration(period_ms)} for each tenant`;
   const rule = [total_budget && `${each(total_budget)} in total. `, key_budget && [each(key_budget), " and value of ", code(key_by), ". "]];
-  const listed = accounts.length ? "Those that have used most are listed." : "Nothing is used.";
+  const listed = accounts.length ? "Those that have used the largest share are listed." : "Nothing is used.";
   return card("Budget", [h("p.note", {}, rule, listed), rows], link(approvalsUrl, "Calls that wait for approval"));
 }
 
@@ -137,7 +137,7 @@ export const rollupPage = (kind) => async (route) => {
   const deploys = table([...rollup.deploys].reverse(), { Time: (deploy) => dateTime(Date.parse(deploy.at)), Build: ({ build }) => code(build) });
   return {
     title: name,
-    badge: stateBadge(state),
+    badge: state?.badge,
     subtitle: [
       `Figures from ${at(rollup.total)}`,
       tenant && `, tenant ${tenant}`,
@@ -145,7 +145,7 @@ export const rollupPage = (kind) => async (route) => {
       until && link(here(route, { until: null }), "Back to the present"),
       !until && route.query.get("window") && "Click a chart to see that hour.",
     ],
-    actions: [state && pauseAction(kind, name, state.paused || state.problem === "suspended"), windowTabs(route)],
+    actions: [state && pauseAction(kind, name, state.stopped), windowTabs(route)],
     body: [
       trendNotices(rollup, kind === "handler" && link(urls.Failures, `See why ${plural(rollup.total.failed, "run")} failed`)),
       causesCard(rollup, kind),

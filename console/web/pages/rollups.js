@@ -12,7 +12,6 @@ import {
   slowerBadge,
   slowerTone,
   sparkline,
-  stateBadge,
   windowTabs,
 } from "../figures.js";
 import { filterForm, selectFilter, textFilter } from "../filters.js";
@@ -60,7 +59,7 @@ export const rollupsPage = (kind) => async (route) => {
     Name: ({ name, piled_up }) => [
       link(withQuery(path`#/${kind}s/${name}`, { tenant, window: seconds }), name),
       " ",
-      stateBadge(states.get(name)) || (piled_up && badge("piled up", "info")),
+      states.get(name)?.badge || (piled_up && badge("piled up", "info")),
     ],
     "Per minute": ({ total }) => rateText(total),
     Errors: errorsCell,
