@@ -30,7 +30,7 @@ const submit = (count, handler, input) => {
 
 function sql(statement) {
   const program = "import psycopg, sys; psycopg.connect(sys.argv[1], autocommit=True).execute(sys.argv[2])";
-  execFileSync(PYTHON, ["-c", program, stack.facts.dsn, statement]);
+  execFileSync(PYTHON, ["-c", program, stack.facts.admin_dsn, statement]);
 }
 
 async function open(path, name) {
