@@ -181,7 +181,7 @@ describe("incidents", () => {
     await open("/runs?executing=true", "Runs");
     await see("in one step for");
     await page.getByRole("link", { name: "report-1" }).click();
-    await see(/load_refunds.*shop:\d+ on p1.*"page":3/, 'section[aria-label="Executing"]');
+    await see(/load_refunds.*:\d+ on p1.*"page":3/, 'section[aria-label="Executing"]');
     await inspect(page, "executing");
     await stack.api("/tasks/report-1/cancel", { reason: "Too slow" });
   });

@@ -187,7 +187,7 @@ describe("repairs", () => {
   });
 
   it("resends a compensation that was refused", async () => {
-    await start("order-4", "order", (run) => run.waits_for?.signal);
+    await start("order-5", "order", (run) => run.waits_for?.signal);
     write("refuse-pay", "");
     await press("Cancel run");
     await page.getByLabel("Roll back").check();

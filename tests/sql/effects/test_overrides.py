@@ -140,3 +140,12 @@ def test_an_override_warns_of_a_tenant_or_key_that_is_not_known(db):
     assert [override(db, 1, tool="pay", **target)["warning"] for target in known] == [None] * 3
     assert override(db, 1, tool="pay", tenant="acme")["warning"] == "the tenant acme has no tasks or schedules"
     assert override(db, 1, tool="pay", key="A")["warning"].startswith("no call of tenant default with this key")
+
+
+def test_an_override_of_a_handler_warns_of_a_key_without_runs(db):
+    declare(db, {"key_concurrency": 1})
+    submit(db, "a1")
+    claim(db)
+    known, unknown = (override(db, 2, handler="plan", key=key) for key in "ab")
+    assert (known["replaced"], known["warning"]) == ("the declared value 1", None)
+    assert unknown["warning"] == "no known run of tenant default has this key"
