@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "pool/run/calls_int.h"
+#include "schemas/messages/intent.h"
 
 #define MAX_WAIT_MS 1000
 
@@ -66,14 +67,28 @@ static struct session *take_first(struct session_list *list)
     return s;
 }
 
+// The tool of the decision's only call, or a null span. Registering an undo sends nothing.
+static struct span only_tool(const struct decision *d)
+{
+    struct span tool = SPAN_NULL;
+    for (size_t i = 0; i < d->intent_n; i++) {
+        if (span_eq_text(d->intents[i].tool, INTENT_UNDO_TOOL))
+            continue;
+        if (!span_is_null(tool))
+            return SPAN_NULL;
+        tool = d->intents[i].tool;
+    }
+    return tool;
+}
+
 /* NULL unless the run will wait live for nothing but the one call that this decision makes. */
 static struct call_line *line_of(struct call_lines *lines, const struct session *s)
 {
     const struct decision *d = &s->commit.decision;
-    if (!d->stay || d->intent_n != 1 || d->wait_n != 1 || d->event_n > 0 ||
+    struct span tool = only_tool(d);
+    if (!d->stay || span_is_null(tool) || d->wait_n != 1 || d->event_n > 0 ||
         !span_is_null(d->wait_signal) || !d->wait_ms.is_null || !d->wait_until.is_null)
         return NULL;
-    struct span tool = d->intents[0].tool;
     bool own = s->build != NULL && config_tool(&s->build->cfg, tool.p) != NULL;
     if (!own && config_tool(lines->pool->cfg, tool.p) == NULL)
         return NULL;

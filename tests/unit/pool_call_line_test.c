@@ -120,6 +120,24 @@ static void a_commit_with_a_timer_does_not_wait(void **state)
     assert_string_equal(left, "Ad");
 }
 
+static void a_call_with_an_undo_waits_but_two_calls_do_not(void **state)
+{
+    (void)state;
+    struct fence_intent pair[] = {{.tool = SPAN_LIT("holdfast.undo")}, {.tool = SPAN_LIT("pay")}};
+    runs[3].commit.decision.intents = pair;
+    runs[3].commit.decision.intent_n = 2;
+    enter(&runs[3]);
+    assert_string_equal(left, "A");
+    assert_true(runs[3].lacks_slot);
+    free_slots = -1;
+    call_lines_serve(pool.call_lines);
+    free_slots = 0;
+    memset(left, 0, sizeof left);
+    pair[0].tool = SPAN_LIT("pay");
+    enter(&runs[3]);
+    assert_string_equal(left, "d");
+}
+
 static void old_commits_leave_and_all_do_at_shutdown(void **state)
 {
     (void)state;
@@ -163,6 +181,7 @@ int main(void)
         LINE_TEST(another_priority_ends_the_line),
         LINE_TEST(another_tenant_ends_the_line),
         LINE_TEST(a_commit_with_a_timer_does_not_wait),
+        LINE_TEST(a_call_with_an_undo_waits_but_two_calls_do_not),
         LINE_TEST(old_commits_leave_and_all_do_at_shutdown),
         LINE_TEST(no_line_forms_again_until_the_tool_has_had_a_free_slot),
         LINE_TEST(no_commit_waits_for_a_tool_that_the_pod_does_not_call),

@@ -303,3 +303,20 @@ def test_a_live_run_explains_its_wait(db):
         "SELECT * FROM @iface@.admin_run_details(jsonb_build_object('runs', ARRAY[%s::text]))", run.run_id
     )
     assert "waiting for signal go until 2" in str(details.document)
+
+
+def test_a_call_with_an_undo_is_claimed_without_reading_its_wait_again(db):
+    def commit_with_undo(task, awaited):
+        run = start(db, task)
+        undo = intent(run, "a.undo", tool="holdfast.undo", declaration={"call": "a", "compensate_tool": "refund"})
+        planned = [undo, intent(run, "a", claim_ms=CLAIM_MS)]
+        waits = [planned[n]["operation_id"] for n in awaited]
+        with db.connection.transaction():
+            db.sql("SET LOCAL track_functions = 'pl'")
+            row = write(db, run, intents=planned, waits=waits, wait_mode="any")[1]
+            checks = db.one("SELECT sum(calls) FROM pg_stat_xact_user_functions WHERE funcname = 'wake_runs'")
+        assert (row.outcome, row.live, row.claimed) == ("ok", True, [planned[1]["operation_id"]])
+        return row.woke_reason, bool(checks)
+
+    assert commit_with_undo("call", [1]) == (None, False)
+    assert commit_with_undo("both", [0, 1]) == ("operations", True), "an undo is settled when it is stored"

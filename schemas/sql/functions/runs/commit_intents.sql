@@ -246,8 +246,26 @@ BEGIN
           ORDER BY x.created_at LIMIT 1), p_operation_id);
 END $$;
 
+-- awaits_own_calls: whether a batch waits for exactly the calls that it registers. An undo is no call: it is stored as
+-- settled, so a wait for it would be over.
+CREATE OR REPLACE FUNCTION @schema@.awaits_own_calls(p_w_item integer[], p_w_operation_id text[], p_i_item integer[],
+    p_i_operation_id text[], p_i_tool text[]) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    w integer := 0;
+BEGIN
+    FOR n IN 1 .. cardinality(p_i_item) LOOP
+        CONTINUE WHEN p_i_tool[n] = 'holdfast.undo';
+        w := w + 1;
+        IF (p_w_item[w] = p_i_item[n] AND p_w_operation_id[w] = p_i_operation_id[n]) IS NOT TRUE THEN
+            RETURN false;
+        END IF;
+    END LOOP;
+    RETURN w = cardinality(p_w_item);
+END $$;
+
 -- decide_intents: decide_intent() for each intent of an item that has passed the fence and has no problem yet.
--- o_retries: an intent belongs to a retry, or to a run below one. o_known: an intent may have a result already.
+-- o_retries: an intent belongs to a retry, or to a run below one. o_known: a call may have a result already.
 CREATE OR REPLACE FUNCTION @schema@.decide_intents(p_runs @schema@.fenced_run[], INOUT p_problems jsonb[], p_i_item integer[],
     p_i_operation_id text[], p_i_step text[], p_i_version integer[], p_i_tool text[], p_i_digest text[], p_i_body jsonb[],
     p_i_capability text[], p_i_declaration jsonb[], p_i_external_key text[], p_i_after_settled boolean[], p_i_compensates text[],
@@ -272,6 +290,6 @@ BEGIN
         p_problems[i.item] := i.problem;
         o_intents := o_intents || i;
         o_retries := o_retries OR f.is_retry OR f.below_retry;
-        o_known := o_known OR o_retries OR i.registered OR i.tool = 'holdfast.undo';
+        o_known := o_known OR o_retries OR i.registered;
     END LOOP;
 END $$;

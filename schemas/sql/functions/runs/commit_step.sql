@@ -86,7 +86,7 @@ DECLARE
     v_call      @schema@.intent;
     u           record;
     v_has_open  boolean;   -- an operation that this batch must judge is unsettled
-    v_known     boolean;   -- an intent may have a result already
+    v_known     boolean;   -- a call may have a result already
     v_listens   boolean;   -- a run waits for keyed events, or did so far
     v_intents   @schema@.intent[];
     v_claimed   boolean[]; -- by intent
@@ -184,7 +184,9 @@ BEGIN
                                      p_w_item, v_n);
     v_continues := num_nonnulls(VARIADIC p_next) > 0;
     v_gate_open := (v_claims OR true = ANY (p_stay)) IS TRUE AND @schema@.why_closed(c) IS NULL;
-    v_own_waits := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
+    v_own_waits := CASE WHEN 'holdfast.undo' = ANY (p_i_tool)
+                        THEN @schema@.awaits_own_calls(p_w_item, p_w_operation_id, p_i_item, p_i_operation_id, p_i_tool)
+                        ELSE p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id END;
     IF (0 = ALL (ARRAY[cardinality(p_e_item), cardinality(p_e_type), cardinality(p_e_body), cardinality(p_d_item),
                        cardinality(p_d_operation_id), cardinality(p_s_item), cardinality(p_s_signal_id)])) IS NOT TRUE THEN
         PERFORM @schema@.check_group('commit', 'events', ARRAY[cardinality(p_e_item), cardinality(p_e_type), cardinality(p_e_body)],
