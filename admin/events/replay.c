@@ -13,6 +13,7 @@
 #include "pool/ingest/ingest.h"
 #include "pool/ingest/registry.h"
 #include "schemas/codec/canon.h"
+#include "schemas/codec/input_digest.h"
 #include "schemas/messages/kafka_record.h"
 #include "schemas/messages/publication.h"
 #include "schemas/messages/selector.h"
@@ -209,12 +210,29 @@ static const char *dedup_of(const struct stored_letter *letter, const struct jso
     return !had_id || is_conflict(letter) ? "task_id" : NULL;
 }
 
+// A conflicting record that was resent has several dead letters, which are one piece of work.
+static const char *content_hash(const struct stored_letter *letter, const struct json_value *record,
+                                struct arena *arena)
+{
+    const struct json_value *input = json_get(record, "input");
+    const char *content = arena_printf(
+        arena, "%.*s\n%s\n%s", SPAN_ARG(letter->facts.topic),
+        json_write(value_with(arena, value_with(arena, NULL, "task", json_get(record, "task_id")),
+                              "handler", json_get(record, "handler")),
+                   arena)
+            .p,
+        input != NULL ? input_digest(input, arena).p : "");
+    return digest_span(span_of(content), arena).p + strlen("sha256:");
+}
+
 static struct admin_reply replay_request(struct admin *a, const struct stored_letter *letter,
                                          const struct json_value *record, const char *hash,
                                          const struct replay_changes *changes)
 {
     if (!span_is_null(changes->task_id))
         record = value_with_text(a->arena, record, "task_id", changes->task_id);
+    if (changes->run_again && is_conflict(letter) && json_get(record, "handler") != NULL)
+        hash = content_hash(letter, record, a->arena);
     const struct message_limits limits = {.tenant = tenant_of(a->cfg, letter->facts.topic),
                                           .ignore_unknown_fields =
                                               a->cfg->ingest.ignore_unknown_fields};

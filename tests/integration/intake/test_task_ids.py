@@ -142,6 +142,20 @@ def test_replaying_a_conflict_takes_a_decision(site):
     assert (runs(site, "own"), runs(site, "shared")) == (1, 2)
 
 
+@pytest.mark.parametrize("topic", ["tasks", "orders"])
+def test_a_conflict_that_was_sent_twice_runs_again_once(site, topic):
+    task = f"again-{topic}"
+    events = [{"id": task, "cents": cents} for cents in (1, 2, 2, 3)]
+    records = [{"task_id": task, "handler": "job", "input": event} for event in events]
+    send(site, topic, *(records if topic == "tasks" else events))
+    counts = []
+    for letter, _ in letters(site, task, 3):
+        site.await_run(task, "succeeded")
+        site.cli("dlq", "replay", letter, "--run-again", "-r", "test")
+        counts.append(runs(site, task))
+    assert counts == [2, 2, 3]
+
+
 def test_replays_of_a_record_that_was_sent_twice_run_once(site):
     record = {"task_id": "typo", "handler": "jbo"}
     send(site, "tasks", record, record)
