@@ -54,19 +54,21 @@ BEGIN
     handlers AS (
         SELECT b.handler AS name, b.ready, greatest(b.oldest_seconds, k.oldest_seconds) AS oldest_seconds,
                coalesce(k.waiting, 0) AS key_backlog, coalesce(k.stopped_keys, 0) AS stopped_keys,
-               u.*, coalesce(m.paused, false) AS paused, m.paused_by, m.pause_reason
+               coalesce(u.pods, 0) AS pods, coalesce(u.slots, 0) AS slots, coalesce(u.running, 0) AS running,
+               coalesce(u.down, false) AS down, coalesce(m.paused, false) AS paused, m.paused_by, m.pause_reason
           FROM @iface@.handler_backlog() b
           LEFT JOIN @schema@.key_backlog() k ON k.handler = b.handler
-          LEFT JOIN @iface@.handler_limits() m ON m.handler = b.handler,
-               LATERAL (SELECT count(*) AS pods, coalesce(sum(s.slots), 0) AS slots, coalesce(sum(s.running), 0) AS running,
-                               coalesce(bool_and(s.slots IS NOT DISTINCT FROM 0), false) AS down
-                          FROM slots s WHERE s.handler = b.handler) u),
+          LEFT JOIN @iface@.handler_limits() m ON m.handler = b.handler
+          LEFT JOIN (SELECT s.handler, count(*) AS pods, sum(s.slots) AS slots, sum(s.running) AS running,
+                            bool_and(s.slots IS NOT DISTINCT FROM 0) AS down
+                       FROM slots s GROUP BY s.handler) u ON u.handler = b.handler),
     tools AS (
         SELECT p.tool_name AS name, coalesce(o.prepared + o.unsent, 0) AS prepared, coalesce(o.dispatching, 0) AS dispatching,
                coalesce(o.running, 0) AS running, coalesce(o.unknown, 0) AS unknown,
                p.paused, p.paused_by, p.pause_reason, p.held_until, p.hold_reason,
                coalesce(o.approvals_pending, 0) AS pending_approvals,
-               @schema@.lacks_worker(p.tool_name) OR NOT @schema@.is_tool_declared(p.tool_name) AS no_worker,
+               p.tool_name IN (SELECT * FROM @schema@.tools_without_worker())
+                   OR NOT @schema@.is_tool_declared(p.tool_name) AS no_worker,
                EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = p.tool_name AND a.required)
                    AS needs_approval, o.budget
           FROM @iface@.tool_pauses() p

@@ -14,12 +14,18 @@ LANGUAGE sql STABLE AS $$
        AND NOT EXISTS (SELECT FROM @schema@.pod_builds b WHERE b.pod = p.pod AND b.expires_at > p.started_at)
 $$;
 
--- lacks_worker: whether the tool is a function that no live build has.
+-- tools_without_worker: the tools that are functions which no live build has.
+CREATE OR REPLACE FUNCTION @schema@.tools_without_worker() RETURNS SETOF text
+LANGUAGE sql STABLE AS $$
+    SELECT g.name FROM @schema@.registry g WHERE g.kind = 'tool' AND g.declaration ->> 'kind' = 'worker'
+    EXCEPT
+    SELECT b.name FROM @schema@.live_builds('tool') b
+$$;
+
 CREATE OR REPLACE FUNCTION @schema@.lacks_worker(p_tool text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'tool' AND g.name = p_tool AND g.declaration ->> 'kind' = 'worker')
-       AND NOT EXISTS (SELECT FROM @schema@.live_builds('tool') b WHERE b.name = p_tool);
+    RETURN EXISTS (SELECT FROM @schema@.tools_without_worker() AS t(name) WHERE t.name = p_tool);
 END $$;
 
 -- is_tool_declared: whether a running pod has the tool. Pods register their tools every 30 seconds.
