@@ -219,10 +219,26 @@ TWISTS = {
     },
 }
 
+TWISTS["enqueue"] = {
+    name: TWISTS["submit"][name]
+    for name in (*ANY_CALL, "flow", "queue", "cancel waits", "signal waits", "purged", "recovering")
+} | {
+    "labels": having(labels='{"customer": "c1"}', priority=3, traceparent=f"00-{1:032}-{2:016}-01"),
+    "known task": lambda db, _: db.submit(task="t"),
+    "attempts": having(max_attempts=3),
+    "declared attempts": sql("""UPDATE @schema@.registry SET declaration = '{"max_attempts": 7}'"""),
+    "no task ID": having(task_id=None),
+    "later": TWISTS["submit"]["later"],
+    "deadline": TWISTS["submit"]["deadline"],
+    "key": TWISTS["submit"]["key"],
+}
+
 
 def send(db, verb, call):
     if verb == "submit":
         return db.submit_leased(OWNER, call)
+    if verb == "enqueue":
+        return db.sql(f"SELECT @iface@.enqueue({', '.join(f'{name} => %s' for name in call)})", *call.values())
     if verb == "commit":
         return db.commit(call, dispatcher="d")
     return db.answer({key: value for key, value in call.items() if key != "token"}, token=call["token"])
@@ -394,3 +410,12 @@ def test_the_short_paths_read_no_dead_entries_under_an_old_snapshot(db):
         for n, (verb, call) in enumerate(calls(["step"]), 1):
             assert neighbour_work.buffers(db, functools.partial(send, db, verb, call())) < runs / 3, verb
             assert db.one(taken) == before + n
+
+
+def test_enqueue_writes_the_same_rows_on_both_paths(db):
+    db.sql("SELECT @iface@.register('{handler}', '{plan}', '{d}', '{NULL}', 'pod')")
+    db.sql(f"CREATE OR REPLACE FUNCTION @schema@.new_run_id() RETURNS uuid RETURN '{RUN.run_id}'::uuid")
+    call = {"handler": "plan", "input": '{"n": 1}', "task_id": "t"}
+    general = {name for name in TWISTS["enqueue"] if not takes_short_path(db, "enqueue", dict(call), [name])}
+    waiting = {"cancel waits", "signal waits"}
+    assert general == waiting | {"flow", "known task", "purged", "recovering", "later", "deadline", "key"}

@@ -59,13 +59,19 @@ CREATE OR REPLACE FUNCTION @iface@.enqueue(handler text, input jsonb DEFAULT '{}
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
+@plan_batch@
 AS $$
 #variable_conflict use_column
 DECLARE
-    v_run_id uuid := @schema@.new_run_id();
-    v_login  text := session_user; -- a variable, so that its "C" collation does not reach submit()
-    v_error  text;
-    r        record;
+    c         @schema@.control := @schema@.read_control(p_hold_gate => false);
+    v_run_id  uuid := @schema@.new_run_id();
+    v_task    text := coalesce(task_id, 'task-' || v_run_id);
+    v_login   text := session_user; -- a variable, so that its "C" collation does not reach submit()
+    v_plain   boolean := false;     -- submit_plain() has created the run
+    v_outcome text := 'created';
+    v_digest  text;
+    v_detail  jsonb;
+    v_error   text;
 BEGIN
     PERFORM @schema@.read_committed('enqueue');
     v_error := coalesce(@schema@.submission_error(tenant_id, handler, input, priority, max_attempts),
@@ -73,32 +79,41 @@ BEGIN
         WHEN input ? '$sealed' THEN 'the input field "$sealed" is reserved'
         WHEN traceparent !~ '^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$' THEN 'traceparent must be a W3C traceparent' END);
     IF v_error IS NULL THEN
-        SELECT s.outcome, s.run_id, s.detail INTO r FROM @iface@.submit(
-            p_tenant => ARRAY[tenant_id], p_task => ARRAY[coalesce(task_id, 'task-' || v_run_id)], p_key => ARRAY['sql:' || v_run_id],
-            p_own_key => ARRAY[false], p_digest => ARRAY['sql'], p_source => ARRAY['sql:' || v_login],
-            p_by => ARRAY[v_login], p_reject => ARRAY[NULL::jsonb], p_handler => ARRAY[handler],
-            p_run_id => ARRAY[v_run_id], p_input => ARRAY[input], p_priority => ARRAY[priority], p_not_before => ARRAY[not_before],
-            p_deadline => ARRAY[deadline], p_max_attempts => ARRAY[max_attempts], p_cancel_previous => ARRAY[false],
-            p_allow_unsettled => ARRAY[false], p_labels => ARRAY[labels], p_traceparent => ARRAY[traceparent],
-            p_tracestate => ARRAY[NULL::text], p_dedup => ARRAY[true], p_concurrency_key => ARRAY[concurrency_key],
-            p_concurrency_limit => ARRAY[concurrency_limit],
-            p_input_digest => ARRAY[@schema@.input_digest(input)]) s;
+        v_digest := @schema@.input_digest(input);
+        IF num_nonnulls(not_before, deadline, concurrency_key, c.lost_before) = 0
+           AND greatest(pg_column_size(input), pg_column_size(labels)) <= c.max_output_bytes THEN
+            v_plain := @schema@.submit_plain(c, tenant_id, v_task, 'sql:' || v_run_id, 'sql', 'sql:' || v_login,
+                v_login, true, handler, v_run_id, priority, max_attempts, input, labels, traceparent, NULL, NULL,
+                '{"submission": "-"}', NULL, NULL, NULL, v_digest);
+        END IF;
+        IF NOT v_plain THEN
+            SELECT s.outcome, s.run_id, s.detail INTO v_outcome, v_run_id, v_detail FROM @iface@.submit(
+                p_tenant => ARRAY[tenant_id], p_task => ARRAY[v_task], p_key => ARRAY['sql:' || v_run_id],
+                p_own_key => ARRAY[false], p_digest => ARRAY['sql'], p_source => ARRAY['sql:' || v_login],
+                p_by => ARRAY[v_login], p_reject => ARRAY[NULL::jsonb], p_handler => ARRAY[handler],
+                p_run_id => ARRAY[v_run_id], p_input => ARRAY[input], p_priority => ARRAY[priority],
+                p_not_before => ARRAY[not_before], p_deadline => ARRAY[deadline], p_max_attempts => ARRAY[max_attempts],
+                p_cancel_previous => ARRAY[false], p_allow_unsettled => ARRAY[false], p_labels => ARRAY[labels],
+                p_traceparent => ARRAY[traceparent], p_tracestate => ARRAY[NULL::text], p_dedup => ARRAY[true],
+                p_concurrency_key => ARRAY[concurrency_key], p_concurrency_limit => ARRAY[concurrency_limit],
+                p_input_digest => ARRAY[v_digest]) s;
+        END IF;
         -- The database has no keys, so a pod encrypts the input, unless all pods are known not to encrypt.
-        IF r.outcome = 'created' AND (SELECT bool_and(coalesce(p.config #>> '{settings,encryption.write_key}' = '', false))
+        IF v_outcome = 'created' AND (SELECT bool_and(coalesce(p.config #>> '{settings,encryption.write_key}' = '', false))
                                       FROM @schema@.pod_reports p) IS NOT TRUE THEN
-            INSERT INTO @schema@.followups (kind, subject, tenant_id) VALUES ('encrypt_input', r.run_id::text, enqueue.tenant_id);
+            INSERT INTO @schema@.followups (kind, subject, tenant_id) VALUES ('encrypt_input', v_run_id::text, enqueue.tenant_id);
         END IF;
         -- The recovery cannot see this run if the caller commits after it.
-        IF r.outcome = 'created' AND enqueue.task_id IS NOT NULL AND @schema@.history_in_doubt() THEN
-            PERFORM @schema@.watch_run(r.run_id);
+        IF v_outcome = 'created' AND enqueue.task_id IS NOT NULL AND @schema@.history_in_doubt() THEN
+            PERFORM @schema@.watch_run(v_run_id);
         END IF;
-        IF r.outcome = 'duplicate' THEN
-            RAISE NOTICE 'enqueue: the submission is a duplicate; task "%" already has run %', enqueue.task_id, r.run_id;
+        IF v_outcome = 'duplicate' THEN
+            RAISE NOTICE 'enqueue: the submission is a duplicate; task "%" already has run %', enqueue.task_id, v_run_id;
         END IF;
-        IF r.outcome IN ('created', 'duplicate') THEN
-            RETURN r.run_id;
+        IF v_outcome IN ('created', 'duplicate') THEN
+            RETURN v_run_id;
         END IF;
-        v_error := coalesce(r.detail ->> 'detail', r.outcome);
+        v_error := coalesce(v_detail ->> 'detail', v_outcome);
     END IF;
     RAISE EXCEPTION 'enqueue: %', v_error USING ERRCODE = '22023';
 END $$;
