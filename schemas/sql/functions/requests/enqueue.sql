@@ -99,16 +99,19 @@ BEGIN
                 p_input_digest => ARRAY[v_digest]) s;
         END IF;
         -- The database has no keys, so a pod encrypts the input, unless all pods are known not to encrypt.
-        IF v_outcome = 'created' AND (SELECT bool_and(coalesce(p.config #>> '{settings,encryption.write_key}' = '', false))
-                                      FROM @schema@.pod_reports p) IS NOT TRUE THEN
-            INSERT INTO @schema@.followups (kind, subject, tenant_id) VALUES ('encrypt_input', v_run_id::text, enqueue.tenant_id);
+        IF v_outcome = 'created'
+           AND (SELECT bool_and(coalesce(p.config #>> '{settings,encryption.write_key}' = '', false))
+                FROM @schema@.pod_reports p) IS NOT TRUE THEN
+            INSERT INTO @schema@.followups (kind, subject, tenant_id)
+            VALUES ('encrypt_input', v_run_id::text, enqueue.tenant_id);
         END IF;
         -- The recovery cannot see this run if the caller commits after it.
         IF v_outcome = 'created' AND enqueue.task_id IS NOT NULL AND @schema@.history_in_doubt() THEN
             PERFORM @schema@.watch_run(v_run_id);
         END IF;
         IF v_outcome = 'duplicate' THEN
-            RAISE NOTICE 'enqueue: the submission is a duplicate; task "%" already has run %', enqueue.task_id, v_run_id;
+            RAISE NOTICE 'enqueue: the submission is a duplicate; task "%" already has run %',
+                         enqueue.task_id, v_run_id;
         END IF;
         IF v_outcome IN ('created', 'duplicate') THEN
             RETURN v_run_id;

@@ -1,6 +1,6 @@
 -- submit_plain: submit() for one valid record of a new task. Its run starts at once, leased to p_owner, or without an
--- owner joins the queue. Internal. Returns false, and leaves no row, if a leased run would have to queue, if the handler
--- has flow control, if the task or the request is known, or if a cancel or signal waits for the task.
+-- owner joins the queue. Internal. Returns false, and leaves no row, if a leased run would have to queue, if the
+-- handler has flow control, if the task or the request is known, or if a cancel or signal waits for the task.
 -- It writes the same rows as the general path (tests/sql/runs/test_plain_path.py).
 -- Locks: the task and then the request, by inserting them.
 CREATE OR REPLACE FUNCTION @schema@.submit_plain(c @schema@.control, p_tenant text, p_task text, p_key text,
