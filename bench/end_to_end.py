@@ -36,6 +36,7 @@ TARGETS = {
     "holdfast": {"middle": 1.5, "cpu": 1.3, "backlog": 1.0},
     "at-least-once": {"middle": 1.0, "cpu": 0.9, "backlog": 1.0},
 }
+SAGA_TARGET = 0.9  # of the same system's rate of plain calls
 Figures = dict[str, float]
 
 
@@ -92,6 +93,13 @@ def backlog(system: systems.System, options: argparse.Namespace) -> Figures:
     return {"backlog": used.rate} | ({"wal_kb": used.wal_bytes / used.count / 1000} if system.prefix else {})
 
 
+def sagas(system: systems.System, options: argparse.Namespace) -> Figures:
+    """A backlog of three calls that have idempotency keys and undos."""
+    system.run("saga3", scaled(300, options))  # warm-up
+    used = system.run("saga3", scaled(BACKLOG, options))
+    return {"sagas": used.rate} | ({"saga_wal_kb": used.wal_bytes / used.count / 1000} if system.prefix else {})
+
+
 def one_round(system: systems.System, rates: dict[str, int], options: argparse.Namespace) -> Figures:
     figures = {}
     for share, rate in rates.items():
@@ -99,7 +107,7 @@ def one_round(system: systems.System, rates: dict[str, int], options: argparse.N
         figures[share] = statistics.median(used.result_ms)
         if share == "middle":
             figures["cpu"] = 1000 * sum(s for part, s in used.cpu.items() if part != "client") / used.count
-    return figures | backlog(system, options)
+    return figures | backlog(system, options) | sagas(system, options)
 
 
 def choose_rates(stack: Any, names: list[str], options: argparse.Namespace) -> dict[str, int]:
@@ -118,6 +126,10 @@ def margins(medians: dict[str, Figures]) -> Iterator[tuple[str, float]]:
             ratio = medians[name][key] / medians["restate"][key]
             sign, margin = ("≥", ratio / target) if key == "backlog" else ("≤", target / ratio)
             yield f"{name}, {key}: {ratio:.2f} of Restate's; {report.verdict(f'{sign} {target}', margin)}", margin
+        if name in medians:
+            ratio = medians[name]["sagas"] / medians[name]["backlog"]
+            margin = ratio / SAGA_TARGET
+            yield f"{name}, sagas: {ratio:.2f} of its plain calls; {report.verdict(f'≥ {SAGA_TARGET}', margin)}", margin
 
 
 def measure(options: argparse.Namespace) -> int:
@@ -134,6 +146,7 @@ def measure(options: argparse.Namespace) -> int:
                 print(f"end-to-end {repetition + 1}/{options.repetitions} {name}: {shown}", file=sys.stderr, flush=True)
     columns = {share: f"Median at {rate}/s, ms" for share, rate in rates.items()}
     columns |= {"cpu": f"CPU at {rates['middle']}/s, ms", "backlog": "Three-call runs/s", "wal_kb": "Their WAL, kB"}
+    columns |= {"sagas": "Sagas/s", "saga_wal_kb": "Their WAL, kB"}
     rows = [[TITLES[name], *(report.spread(got, key) for key in columns)] for name, got in rounds.items()]
     print(report.table(["System", *columns.values()], rows), end="\n\n")
     medians = {name: {key: statistics.median(r[key] for r in got) for key in got[0]} for name, got in rounds.items()}

@@ -12,7 +12,11 @@ const CONNECTIONS = 128;
 const [role, port, bootstrap, topic] = process.argv.slice(2);
 const agent = new Agent({ keepAlive: true });
 
-/** @typedef {{ run: (name: string, action: () => unknown) => Promise<unknown> }} Context */
+/**
+ * @typedef {object} Context
+ * @property {(name: string, action: () => unknown) => Promise<unknown>} run
+ * @property {{ uuidv4: () => string }} rand
+ */
 
 async function connectProducer() {
   const { Kafka, Partitioners, logLevel } = load("kafkajs");
@@ -33,12 +37,32 @@ async function serve() {
     for (let n = 0; n < count; n++) await ctx.run(`c${n}`, () => null);
   }
   /**
+   * Restate does not store compensations. A replay builds their list again.
+   * @param {Context} ctx
+   * @param {number} count
+   */
+  async function saga(ctx, count) {
+    const compensations = [];
+    try {
+      for (let n = 0; n < count; n++) {
+        const key = ctx.rand.uuidv4();
+        compensations.push(() => ctx.run(`undo${n}`, () => key));
+        await ctx.run(`intent${n}`, () => ({ key, n }));
+        await ctx.run(`c${n}`, () => null);
+      }
+    } catch (error) {
+      if (error instanceof restate.TerminalError) for (const compensate of compensations.reverse()) await compensate();
+      throw error;
+    }
+  }
+  /**
    * Takes a record of kafka_driver.c. Each call has one action for its intent and one for its effect.
    * @param {Context} ctx
    * @param {{ task_id: string, handler: string }} task
    */
   async function publishing(ctx, task) {
-    await actions(ctx, 2 * Number(task.handler.replace(/^\D+/, "")));
+    const calls = Number(task.handler.replace(/^\D+/, ""));
+    await (task.handler.startsWith("saga") ? saga(ctx, calls) : actions(ctx, 2 * calls));
     const value = JSON.stringify({ type: "run.succeeded", task_id: task.task_id, output: null });
     await ctx.run("publish", async () => {
       await producer.send({ topic, messages: [{ key: task.task_id, value }] });
