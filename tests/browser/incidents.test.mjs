@@ -224,7 +224,7 @@ describe("incidents", () => {
     await showFilters();
     await page.getByLabel("Rolled back").selectOption("true");
     await rows(1);
-    await see("rolled back", "tbody");
+    await see("its rollback undid nothing", "tbody");
   });
 
   it("shares the token with a new tab, and limits a reader to its tenants", async () => {
@@ -237,7 +237,7 @@ describe("incidents", () => {
     await tab.close();
     await signIn(SCOPED);
     await see("ValueError: bad address");
-    assert.deepEqual(await page.locator("#sidebar nav a").allInnerTexts(), ["Runs", "Failures", "Handlers", "Tools", "Approvals", "Unknown operations", "Queues", "Entities", "Schedules"]);
+    assert.deepEqual(await page.locator("#sidebar nav a").allInnerTexts(), ["Runs", "Failures", "Handlers", "Tools", "Ledger", "Approvals", "Unknown operations", "Queues", "Entities", "Schedules"]);
     assert.deepEqual(await page.locator("main button").allInnerTexts(), ["Apply"]);
     await inspect(page, "scoped");
     await page.getByLabel("Your tenant").selectOption("us");

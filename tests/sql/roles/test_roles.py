@@ -115,7 +115,7 @@ OPERATOR |= {"admin_live", "admin_reply_rows"}
 OPERATOR |= {"admin_rollback", "admin_correct", "admin_retry_facts"}
 WORKER |= {"pod_report", "admin_record_action"}
 OPERATOR |= {"admin_record_action", "admin_run_schedule", "admin_backfill_schedule"}
-TABLES += ["pod_reports", "activity", "operator_actions"]
+TABLES += ["pod_reports", "pod_problems", "activity", "operator_actions"]
 
 WRITES = [
     "INSERT INTO holdfast.{t} DEFAULT VALUES", "DELETE FROM holdfast.{t}", "TRUNCATE holdfast.{t}",
