@@ -12,9 +12,10 @@ struct admin_reply admin_ledger(struct admin *a, const struct json_value *query)
 // its value is {"total"}.
 struct admin_reply admin_ledger_export(struct admin *a, const struct json_value *query);
 
-// Adds "short_request" to the calls and undos in a reply of admin_describe(): the masked request as
-// JSON text, cut after 200 bytes. Returns the reply unchanged unless the login is an operator.
-struct admin_reply admin_with_requests(struct admin *a, struct admin_reply task);
+// Adds "undo_status", "undo_tool" and "undo_operation_id" to the calls and undos in a reply of
+// admin_describe(). With `requests` and an operator login, they also get "short_request": the
+// masked request as JSON text, cut after 200 bytes. A reply that is an error is returned unchanged.
+struct admin_reply admin_with_call_details(struct admin *a, struct admin_reply task, bool requests);
 
 // `value` as JSON text. Beyond `bytes` it is cut between characters, and ends in "...".
 struct span admin_short_json(const struct json_value *value, size_t bytes, struct arena *arena);

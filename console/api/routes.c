@@ -70,7 +70,7 @@ static int max_operations(const struct api_call *c)
 static struct admin_reply describe(struct api_call *c, struct span tenant, const char *id)
 {
     struct admin_reply task = admin_describe(c->admin, tenant, id, true, max_operations(c));
-    return json_bool(json_get(c->params, "requests")) ? admin_with_requests(c->admin, task) : task;
+    return admin_with_call_details(c->admin, task, json_bool(json_get(c->params, "requests")));
 }
 
 static struct admin_reply get_run(struct api_call *c)

@@ -17,13 +17,13 @@ int command_show(struct invocation *inv)
     struct admin_reply reply =
         admin_describe(&a, span_of(invocation_value(inv, "tenant")), invocation_argument(inv, 0),
                        invocation_flag(inv, "input"), all ? 0 : OPERATIONS_SHOWN);
+    reply = admin_with_call_details(&a, reply, !invocation_flag(inv, "json"));
     if (reply.error != NULL || invocation_flag(inv, "json"))
         return session_finish(inv, reply, NULL);
     if (reply.value == NULL) {
         say_error("use --json", "the history cannot be shown: %.*s", SPAN_ARG(reply.note));
         return EXIT_CANNOT_RUN;
     }
-    reply = admin_with_requests(&a, reply);
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     story_text(reply.value, a.arena, &t);
     for (struct json_iter it = json_iter(json_get(reply.value, "outages")); json_next(&it);)

@@ -144,7 +144,7 @@ AS $$
                                                        WHEN p_values THEN @schema@.whole_evidence(e.detail, o.result) END)
                                              ORDER BY e.evidence_id)
                                     FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id), '[]'))
-                              || @schema@.call_report(o)
+                              || @schema@.correction_report(o)
                               ORDER BY o.created_at, o.operation_id)
                      FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = r.run_id AND shown.ids IS NULL
                            UNION ALL

@@ -29,6 +29,7 @@ def shown(db, operation_id):
     own = db.one("SELECT story FROM @iface@.operation_story(%s)", operation_id)
     [run] = db.one("SELECT story FROM @iface@.story(NULL, NULL, %s)", own["run_id"])["runs"]
     [listed] = [one for one in run["operations"] if one["operation_id"] == operation_id]
+    listed |= call(db, "admin_lookup", operations=[operation_id])[operation_id]["undo"]
     for field in ("status", "result", "remote_id", "undo_status", "undo_tool", "replaced_by"):
         assert own.get(field) == listed.get(field), field
     return own

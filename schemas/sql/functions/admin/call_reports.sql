@@ -119,18 +119,49 @@ BEGIN
     RETURN jsonb_build_object('undo_status', v_status, 'undo_tool', o.declaration ->> 'compensate_tool');
 END $$;
 
--- call_report: returns the fields that replace or add to an operation's columns wherever it is shown.
-CREATE OR REPLACE FUNCTION @schema@.call_report(o @schema@.tool_operations) RETURNS jsonb
+-- correction_report: returns the fields by which a correction replaces or adds to an operation's columns, or {}.
+CREATE OR REPLACE FUNCTION @schema@.correction_report(o @schema@.tool_operations) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF o.status <> 'succeeded' THEN
+    IF o.status = 'failed_final' THEN
         RETURN jsonb_strip_nulls(jsonb_build_object('replaced_by', @schema@.replacement_of(o)));
     ELSIF @schema@.reported_status(o) <> o.status THEN
         RETURN '{"status": "failed_final", "result": null, "remote_id": null}';
+    END IF;
+    RETURN '{}';
+END $$;
+
+-- undo_report: returns the undo_progress() that is shown with any operation, or {}. This takes a dozen lookups for an
+-- operation with an undo, so no statement may ask for all operations of a run.
+CREATE OR REPLACE FUNCTION @schema@.undo_report(o @schema@.tool_operations) RETURNS jsonb
+LANGUAGE plpgsql STABLE @plan_batch@ AS $$
+BEGIN
+    IF @schema@.reported_status(o) <> 'succeeded' THEN
+        RETURN '{}';
     ELSIF o.tool_name = 'holdfast.undo' THEN
         RETURN @schema@.registered_undo_report(o);
     END IF;
     RETURN @schema@.call_undo_report(o);
+END $$;
+
+-- call_report: returns both reports.
+CREATE OR REPLACE FUNCTION @schema@.call_report(o @schema@.tool_operations) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN @schema@.correction_report(o) || @schema@.undo_report(o);
+END $$;
+
+-- listed_request: returns what a list shows of the request of a call or undo: {operation_id, tool_name, compensates,
+-- request} of the operation that was sent. NULL for a child, an event or another built-in tool.
+CREATE OR REPLACE FUNCTION @schema@.listed_request(o @schema@.tool_operations) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT jsonb_build_object('operation_id', sent.operation_id, 'tool_name', sent.tool_name,
+                       'compensates', sent.compensates, 'request', @schema@.listed_value(sent.request_body))
+            FROM @schema@.tool_operations sent
+            WHERE sent.operation_id = coalesce(o.adopted_from, o.operation_id)
+              AND NOT starts_with(CASE sent.tool_name WHEN 'holdfast.undo' THEN sent.declaration ->> 'compensate_tool'
+                                                      ELSE sent.tool_name END, 'holdfast.'));
 END $$;
 
 -- remote_id_warning: returns why a resolution as succeeded should name the call's remote ID, or NULL.

@@ -7,8 +7,8 @@
 -- With "operation", the document is {body, is_operator, has_result, result_schema}: that operation's stored request, or null unless the
 -- login is an operator, whether its result is known, and its tool's current schema.
 -- It also has the remote_id_warning().
--- With "operations" (up to 200 IDs), it maps each call or undo to {operation_id, tool_name, compensates, request} of
--- the operation that was sent. request is its listed_value(). The map is empty unless the login is an operator.
+-- With "operations" (up to 200 IDs), it maps each to {undo, sent}: its undo_report(), and its listed_request() if
+-- "requests" is true and the login is an operator.
 -- With "tool", it is {declaration}: what the pods last registered.
 -- With "filter", it is {unmatched}: see unmatched_filters().
 -- run.superseded: an invalid submission came after the run's last change, and was meant for the run's handler.
@@ -42,16 +42,12 @@ BEGIN
         RETURN;
     ELSIF p_query ? 'operations' THEN
         RETURN QUERY
-        SELECT coalesce(jsonb_object_agg(wanted.id, jsonb_build_object('operation_id', sent.operation_id,
-                   'tool_name', sent.tool_name, 'compensates', sent.compensates,
-                   'request', @schema@.listed_value(sent.request_body))), '{}')
-          FROM (SELECT jsonb_array_elements_text(p_query -> 'operations') LIMIT 200) AS wanted(id)
-         CROSS JOIN LATERAL (SELECT coalesce(o.adopted_from, o.operation_id) FROM @schema@.tool_operations o
-                              WHERE o.operation_id = wanted.id OFFSET 0) AS source(id)
-         CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations o WHERE o.operation_id = source.id OFFSET 0) sent
-         WHERE (SELECT @schema@.login_has_role('operator'))
-           AND NOT starts_with(CASE sent.tool_name WHEN 'holdfast.undo' THEN sent.declaration ->> 'compensate_tool'
-                                                   ELSE sent.tool_name END, 'holdfast.');
+        SELECT coalesce(jsonb_object_agg(wanted.id, (
+                   SELECT jsonb_build_object('undo', @schema@.undo_report(o), 'sent',
+                              CASE WHEN p_query @> '{"requests": true}' AND (SELECT @schema@.login_has_role('operator'))
+                                   THEN @schema@.listed_request(o) END)
+                     FROM @schema@.tool_operations o WHERE o.operation_id = wanted.id)), '{}')
+          FROM (SELECT jsonb_array_elements_text(p_query -> 'operations') LIMIT 200) AS wanted(id);
         RETURN;
     ELSIF p_query ? 'filter' THEN
         RETURN QUERY SELECT jsonb_build_object('unmatched', @schema@.unmatched_filters(p_query));

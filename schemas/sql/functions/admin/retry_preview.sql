@@ -2,8 +2,10 @@
 CREATE OR REPLACE FUNCTION @schema@.reversal_state(p_operation_id text) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_report jsonb := (SELECT @schema@.call_report(o) FROM @schema@.tool_operations o
-                       WHERE o.operation_id = p_operation_id);
+    -- A rollback marks the calls that it has undone as gone, which spares the full report for each of them.
+    v_report jsonb := (SELECT CASE o.undo_state WHEN 'gone' THEN @schema@.correction_report(o)
+                                                ELSE @schema@.call_report(o) END
+                       FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_id);
 BEGIN
     RETURN CASE WHEN v_report ->> 'status' = 'failed_final' THEN 'failed'
                 WHEN v_report ->> 'undo_status' IN ('due', 'sent') THEN 'undoing'
