@@ -46,12 +46,26 @@ const char *undo_status_text(const struct json_value *call)
     return field_text(call, "undo_status");
 }
 
-// The latest explanation in the evidence of an unknown operation.
-static void add_cause(struct text *t, const struct json_value *operation)
+// While masks are declared, only the body of its evidence has a function's exception.
+static const struct json_value *with_exception(const struct json_value *evidence,
+                                               struct arena *arena)
+{
+    const struct json_value *report;
+    struct json_error problem;
+    if (has(evidence, "detail") || has(evidence, "status") || has(evidence, "exit") ||
+        !has(evidence, "body") ||
+        !json_parse(value_text(evidence, "body"), NULL, arena, &report, &problem))
+        return evidence;
+    return value_with_text(arena, evidence, "detail", value_text(report, "detail"));
+}
+
+// The latest explanation in the evidence of a call that has no outcome.
+static void add_cause(struct text *t, const struct json_value *operation, struct arena *arena)
 {
     const struct json_value *last = NULL;
     for (struct json_iter it = json_iter(json_get(operation, "evidence")); json_next(&it);) {
-        const struct json_value *evidence = json_get(json_get(it.value, "detail"), "evidence");
+        const struct json_value *evidence =
+            with_exception(json_get(json_get(it.value, "detail"), "evidence"), arena);
         if (has(evidence, "why") || has(evidence, "detail"))
             last = evidence;
     }
@@ -60,6 +74,8 @@ static void add_cause(struct text *t, const struct json_value *operation)
     text_add_str(t, "      cause: ");
     add_field(t, "", last, "why");
     add_field(t, has(last, "why") ? ": " : "", last, "detail");
+    if (json_is(json_get(last, "status"), JSON_NUMBER))
+        text_addf(t, " (HTTP %lld)", field_integer(last, "status"));
     text_add_char(t, '\n');
 }
 
@@ -128,8 +144,9 @@ static void add_call_heading(struct text *t, const struct json_value *o)
 
 static void add_outcome(struct text *t, const struct json_value *o, struct arena *arena)
 {
-    if (is(o, "status", "unknown") && !json_bool(json_get(o, "running"))) {
-        add_cause(t, o);
+    if (is(o, "status", "prepared") ||
+        (is(o, "status", "unknown") && !json_bool(json_get(o, "running")))) {
+        add_cause(t, o, arena);
     } else if (is_child(o) && is(o, "status", "failed_final") && has(o, "result")) {
         const struct json_value *error = failure_summary_of(json_get(o, "result"), arena);
         add_field(t, "      cause: ", error,

@@ -202,7 +202,9 @@ def test_no_payload_is_stored_or_logged_in_plaintext(site):
     assert {row.part for row in site.db.sql("SELECT * FROM @iface@.sealed_keys() WHERE key = 'k1'")} <= {"waiting"}
     operator = configure(site, "new", ["k2"], site.boss_dsn)
     assert shown_markers(site, operator) >= {"MARK-tool-exception", "MARK-header"}
-    assert "MARK-tool-exception" in run_command(site, operator, "show", "stuck")
+    assert "MARK-tool-exception" in run_command(site, operator, "show", "stuck", "--json")
+    assert markers(run_command(site, operator, "show", "stuck")) >= {"MARK-resolved", "MARK-operator-reason"}
+    assert "MARK-resolved" in run_command(site, operator, "op", "search", "--task", "stuck", "--csv")
     assert reasons(site, operator) == REASONS
     masked = configure(site, "masked", ["k2"], site.boss_dsn, "[privacy]\nmask = /card\n")
     assert "MARK-tool-exception" not in shown_markers(site, masked)
