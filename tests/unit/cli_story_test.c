@@ -24,9 +24,11 @@ static const char story_json[] =
     "\"operations\":[{\"operation_id\":\"default/r-2/pay/"
     "1\",\"step_id\":\"pay\",\"effect_version\":1,"
     "\"tool_name\":\"payments\",\"capability\":\"none\",\"status\":\"unknown\",\"attempts\":2,"
+    "\"short_request\":\"[4200]\","
     "\"attempts_not_sent\":1,\"evidence\":[{\"at\":\"2026-12-01T06:51:21.000000+00:00\",\"kind\":"
     "\"timeout\","
-    "\"attempt\":2,\"detail\":{\"fault\":\"closed\"}}]}],"
+    "\"attempt\":2,\"detail\":{\"token\":\"claim-token\",\"evidence\":{\"body\":"
+    "\"{\\\"detail\\\":\\\"closed\\\"}\"}}}]}],"
     "\"refusals\":[{\"verb\":\"commit\",\"reason\":\"lease_lost\",\"epoch\":1,\"current_epoch\":2,"
     "\"count\":3,"
     "\"first_at\":\"2026-12-01T06:51:22.000000+00:00\",\"owner\":\"p1/y\"}]}],"
@@ -50,7 +52,7 @@ static void everything_that_matters_is_told(void **state)
         "until 2026-12-01 06:51:21.820",
         "taken_over   epoch 2, revision 2, by p2/x",
         "pay (version 1), tool payments: unknown, may have been sent 1 time\n",
-        "timeout      attempt 2  {\"fault\":\"closed\"}",
+        "request: [4200]\n      cause: closed\n",
         "commit of epoch 1 (lease_lost), current epoch 2, by p1/y, 3 times",
         "submit  created      r:k",
     };
@@ -58,6 +60,7 @@ static void everything_that_matters_is_told(void **state)
         if (strstr(t.p, wanted[i]) == NULL)
             fail_msg("\"%s\" is not in:\n%s", wanted[i], t.p);
     assert_null(memchr(t.p, 0x1b, t.n));
+    assert_null(strstr(t.p, "claim-token"));
 }
 
 static void a_long_step_and_a_wide_run_are_summarized(void **state)
