@@ -85,6 +85,12 @@ def media():
         pass
 
 
+def tax():
+    @app.task
+    async def assess(ctx, job: dict) -> None:
+        raise holdfast.Fail("no tax rate")
+
+
 def billing():
     @app.task(schedule="@yearly", schedule_name="invoices")
     async def collect(ctx, job: dict) -> None:
@@ -97,4 +103,4 @@ def dunning():
         pass
 
 
-{"shop": shop, "media": media, "billing": billing, "dunning": dunning}[os.environ["SERVICE"]]()
+{"shop": shop, "media": media, "billing": billing, "dunning": dunning, "tax": tax}[os.environ["SERVICE"]]()

@@ -25,6 +25,7 @@ from tests.lib.stack import ROOT, wait_until
 pytestmark = pytest.mark.timeout(900)
 PATIENCE = 180
 NUMBERS = itertools.count()
+APP = Path(__file__).with_name("findings_app.py")
 
 
 @pytest.fixture(scope="module")
@@ -40,10 +41,10 @@ def site(build):
 
 
 @contextlib.contextmanager
-def service(site, name, **environment):
+def service(site, name, source=APP, **environment):
     app = Pod(name, site.folder / f"{name}{next(NUMBERS)}.log")
     environment |= {"SERVICE": name, "HOLDFAST_WORKER_SOCKET": str(site.folder / "socket")}
-    command = [sys.executable, "-B", "-m", "holdfast", Path(__file__).with_name("findings_app.py")]
+    command = [sys.executable, "-B", "-m", "holdfast", source]
     app.launch(command, environment | {"PYTHONPATH": f"{ROOT}/sdk/python/src"}, cwd=site.folder)
     try:
         wait_until(lambda: "is serving" in app.log.read_text() or not app.alive(), PATIENCE, f"{name} serves")
@@ -72,8 +73,8 @@ def await_count(site, n, rows):
     wait_until(lambda: sql(site, f"SELECT count(*) FROM holdfast.{rows}") == n, PATIENCE, f"{n} {rows}", every=0.3)
 
 
-def backdate(site, table, column, where="true"):
-    sql(site, f"UPDATE holdfast.{table} SET {column} = {column} - interval '2 min' WHERE {where}")
+def backdate(site, table, column, where="true", by="2 min"):
+    sql(site, f"UPDATE holdfast.{table} SET {column} = {column} - interval '{by}' WHERE {where}")
 
 
 def submit(site, handler, n=1, value=None, **fields):
@@ -228,6 +229,27 @@ def worker_with_an_old_sdk(site):
         pass
 
 
+def failure_of_an_earlier_build(site):
+    with service(site, "tax"):
+        [task] = submit(site, "assess")
+        site.await_run(task, "failed")
+    changed = site.folder / "release-2/app.py"
+    changed.parent.mkdir()
+    changed.write_text(f"{APP.read_text()}\nRELEASE = 2\n")
+    with service(site, "tax", changed):
+        await_count(site, 2, "deploys WHERE name = 'assess'")
+        yield
+        first = sql(site, "SELECT build FROM holdfast.deploys WHERE name = 'assess' ORDER BY at LIMIT 1")
+        assert alarms(site)[0]["deploy"]["build"] == first
+    backdate(site, "run_events", "at", "kind = 'failed'", by="2 hours")
+
+
+def revoked_privilege(site):
+    sql(site, "REVOKE EXECUTE ON FUNCTION holdfast_v1.intake_report FROM holdfast_worker")
+    yield
+    sql(site, "GRANT EXECUTE ON FUNCTION holdfast_v1.intake_report TO holdfast_worker")
+
+
 # The incident, the kind and severity of its finding, and what `holdfast status` must say.
 INCIDENTS = [
     (runs_behind_max_concurrency, "backlog", "warning", r"print_badge is behind; 3 runs.*max_concurrency of 1"),
@@ -242,11 +264,15 @@ INCIDENTS = [
     (refused_refund, "undos_failed", "error", r"1 undo through tool refund did not succeed, so its effect stands"),
     (misspelled_time_zone, "schedule_invalid", "error", r"reminders cannot fire as declared.*America/NewYork"),
     (worker_with_an_old_sdk, "pod_problem", "error", r"was refused \(media\).*upgrade the SDK"),
+    (failure_of_an_earlier_build, "failed_runs", "warning", r"assess failed.*build +\w+, deployed"),
+    (revoked_privilege, "pod_problem", "error", r"keep failing \(intake_report\).*permission denied"),
     (frozen_worker, "worker_unresponsive", "error", r"service shop .* does not respond.*effect .*onboard"),
 ]
 
 
-@pytest.mark.full_cases("step_without_progress", "dead_service_of_a_schedule", "runs_behind_another_handler")
+@pytest.mark.full_cases(
+    "step_without_progress", "dead_service_of_a_schedule", "runs_behind_another_handler", "revoked_privilege"
+)
 @pytest.mark.parametrize(("incident", "kind", "severity", "words"), INCIDENTS, ids=[i[0].__name__ for i in INCIDENTS])
 def test_an_incident_is_one_finding_until_it_is_over(site, incident, kind, severity, words):
     def found():
