@@ -30,7 +30,7 @@ SAGAS = (
     guard("automatic", "a failed saga keeps its effects", "every_bad_ending_runs_the_undos_newest_first",
           "rollback", "CASE WHEN ended.undos OR", "CASE WHEN"),
     guard("executing", "an undo overtakes its step", "the_undo_of_a_step_waits_for_the_holder_of_a_cancelled_run",
-          "undos", "@schema@.may_execute(lease, clock_timestamp())", "false"),
+          "undos", "@schema@.may_execute_now(lease)", "false"),
     guard("refused_call", "a charge that failed is refunded", "the_undo_of_a_call_waits_for_its_outcome",
           "rollback", " AND NOT @schema@.is_bookkeeping(o)"),
     guard("second_refund", "a call is compensated beside its undo", ONCE,
