@@ -35,6 +35,9 @@ struct admin_reply admin_activity(struct admin *a, const struct json_value *quer
 // was rejected, the error says why.
 struct admin_reply admin_describe(struct admin *a, struct span tenant, const char *task_or_run,
                                   bool with_input, int operations);
+// As admin_describe(), but only the outcome of the run, or of the task's latest run: the TaskResult
+// of openapi.json. Its cost does not depend on the run's input or history.
+struct admin_reply admin_result(struct admin *a, struct span tenant, const char *task_or_run);
 // The message for a task that was not found. It names a tenant that has it, if any. In the arena.
 const char *admin_missing_task(struct admin *a, struct span tenant, const char *task);
 // {"run_id", "tenant_id", "task_id", "status"}, or the error OUTCOME_MISSING.

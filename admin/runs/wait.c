@@ -13,6 +13,11 @@ static bool has_request(const struct json_value *found)
     return json_is(json_get(found, "request"), JSON_OBJECT);
 }
 
+static bool is_open(struct span status)
+{
+    return span_eq_text(status, "pending") || span_eq_text(status, "running");
+}
+
 static bool has_ended(const struct json_value *found)
 {
     if (json_bool(json_get(found, "purged")))
@@ -20,7 +25,7 @@ static bool has_ended(const struct json_value *found)
     struct span status = value_text(json_get(found, "run"), "status");
     if (span_is_null(status))
         return !span_is_null(value_text(json_get(found, "request"), "detail")); // rejected
-    return !span_eq_text(status, "pending") && !span_eq_text(status, "running");
+    return !is_open(status);
 }
 
 static void report_errors(struct admin *a, const struct json_value *found, int64_t *next_us)
@@ -102,7 +107,7 @@ struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, c
 static struct admin_reply run_result(struct admin *a, const char *run_id)
 {
     static const char *const fields[] = {"run_id", "status", "output", "failure", "waiting"};
-    struct admin_reply task = admin_describe(a, SPAN_NULL, run_id, false, 0);
+    struct admin_reply task = admin_result(a, SPAN_NULL, run_id);
     if (task.error != NULL)
         return task;
     if (task.value == NULL)
@@ -117,9 +122,9 @@ static struct admin_reply run_result(struct admin *a, const char *run_id)
     for (size_t i = 0; i < COUNT_OF(fields); i++)
         json_put_copy(b, result, fields[i], json_get(run, fields[i]));
     enum outcome outcome = OUTCOME_BUSY;
-    if (span_eq_text(value_text(run, "condition"), "ended"))
-        outcome = span_eq_text(value_text(run, "status"), "succeeded") ? OUTCOME_OK
-                                                                       : OUTCOME_CHECK_FAILED;
+    struct span status = value_text(run, "status");
+    if (!is_open(status))
+        outcome = span_eq_text(status, "succeeded") ? OUTCOME_OK : OUTCOME_CHECK_FAILED;
     return admin_reply(outcome, b, result, SPAN_NULL);
 }
 

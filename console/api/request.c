@@ -84,7 +84,8 @@ static bool add_parameter(struct api_call *call, struct http_argument argument)
     struct span text = http_server_unescape(arena_dup_text(call->arena, argument.value));
     const struct json_value *schema = NULL, *earlier = json_get_span(call->params, name), *number;
     for (struct json_iter it = json_iter(json_get(call->operation, "parameters")); json_next(&it);)
-        if (span_eq(value_text(it.value, "name"), name))
+        if (span_eq(value_text(it.value, "name"), name) &&
+            !span_eq_text(value_text(it.value, "in"), "header"))
             schema = json_get(it.value, "schema");
     if (schema == NULL)
         return api_problem(call, 400, "invalid", "unknown parameter \"%s\"", name.p);

@@ -67,8 +67,20 @@ static int max_operations(const struct api_call *c)
     return (int)json_number(json_get(c->params, "max_operations"));
 }
 
+// A header (RFC 7240), because a server that does not know it still answers, with the whole task.
+static bool prefers_minimal(const struct api_call *c)
+{
+    const char *preferences = http_server_header(c->request, "Prefer");
+    for (struct span item; preferences != NULL && (item = api_next_item(&preferences, ",")).n > 0;)
+        if (span_eq_text(item, "return=minimal"))
+            return true;
+    return false;
+}
+
 static struct admin_reply describe(struct api_call *c, struct span tenant, const char *id)
 {
+    if (prefers_minimal(c))
+        return admin_result(c->admin, tenant, id);
     struct admin_reply task = admin_describe(c->admin, tenant, id, true, max_operations(c));
     return admin_with_call_details(c->admin, task, json_bool(json_get(c->params, "requests")));
 }

@@ -13,6 +13,7 @@ const struct db_call query_status = DB_CALL("admin_status", params, columns, DB_
 const struct db_call query_activity = DB_CALL("admin_activity", params, columns, DB_READ);
 const struct db_call query_run_details = DB_CALL("admin_run_details", params, columns, DB_READ);
 const struct db_call query_lookup = DB_CALL("admin_lookup", params, columns, DB_READ);
+const struct db_call query_result = DB_CALL("admin_result", params, columns, DB_READ);
 const struct db_call query_find_operations =
     DB_CALL("admin_find_operations", params, columns, DB_READ);
 const struct db_call query_ledger = DB_CALL("admin_ledger", params, columns, DB_READ);

@@ -7,7 +7,7 @@ DECLARE
     v_grants constant jsonb := '{
         "admin_runs": "wov", "admin_operations": "wov", "admin_status": "wov", "admin_activity": "wov",
         "admin_run_details": "wov", "admin_lookup": "wov", "admin_actions": "wov", "admin_replays": "wov",
-        "admin_record_action": "wo", "pod_report": "w", "admin_dismissals": "wov",
+        "admin_record_action": "wo", "pod_report": "w", "admin_dismissals": "wov", "admin_result": "wov",
         "admin_find_operations": "o", "admin_ledger": "wov", "admin_disk_use": "wov",
         "report_failing": "w", "admin_split": "o", "admin_cancel_undos": "wo", "admin_cancel_without_undos": "o",
         "admin_skip": "o", "admin_entity": "wo", "admin_entities": "wov", "admin_entity_tasks": "o", "admin_delete_entity": "o",

@@ -98,6 +98,7 @@ ELSEWHERE = {
     "admin_limits": "reads", "admin_overrides": "reads", "result_selectors": "reads",
     "admin_runs": "reads", "admin_operations": "reads", "admin_status": "reads", "admin_activity": "reads",
     "admin_find_operations": "reads", "admin_ledger": "reads", "admin_disk_use": "reads",
+    "admin_result": "reads",
     "admin_run_details": "reads", "admin_lookup": "reads", "admin_actions": "reads", "admin_replays": "reads",
     "admin_schedule_inputs": "reads", "admin_run_schedule": "locks a schedule, and creates a run that nobody else knows",
     "admin_backfill_schedule": "locks a schedule and then its last run, as a firing does",

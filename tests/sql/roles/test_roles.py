@@ -104,6 +104,7 @@ for functions in ALLOWED.values():
     functions.add("direct_writers")
     functions |= {"admin_disk_use", "admin_ledger"}
     functions |= {"admin_rollups", "admin_rollup", "admin_dismissals"}
+    functions.add("admin_result")
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
                   "admin_actions", "admin_replays", "admin_schedule_inputs"}
     functions.add("admin_journal")
