@@ -71,6 +71,11 @@ func path(parts ...string) (joined string) {
 	return joined
 }
 
+type minimalKey struct{}
+
+// minimal makes a request for a task or run ask for its outcome, without its input and history.
+func minimal(ctx context.Context) context.Context { return context.WithValue(ctx, minimalKey{}, true) }
+
 // open sends a GET, or a POST if there is a body. The caller closes the response.
 func (a *api) open(ctx context.Context, target string, body any) (*http.Response, error) {
 	method, content := http.MethodGet, []byte(nil)
@@ -87,6 +92,9 @@ func (a *api) open(ctx context.Context, target string, body any) (*http.Response
 	}
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
+	}
+	if ctx.Value(minimalKey{}) != nil {
+		request.Header.Set("Prefer", "return=minimal")
 	}
 	if a.token != "" {
 		request.Header.Set("Authorization", "Bearer "+a.token)
@@ -187,7 +195,7 @@ func (a *api) latest(ctx context.Context, taskID string) (*RunInfo, error) {
 		} else if asked {
 			return nil, ErrTaskNotFound
 		}
-		if err := a.request(ctx, a.target(nil, "tasks", taskID), nil, new(struct{})); err != nil {
+		if err := a.request(minimal(ctx), a.target(nil, "tasks", taskID), nil, new(struct{})); err != nil {
 			return nil, notFound(err)
 		}
 	}
@@ -211,7 +219,7 @@ func (a *api) ending(ctx context.Context, runID, status string) (*Event, error) 
 		}
 	}
 	var session struct{ Role string }
-	if err := a.inTurn(ctx, downloadTimeout, path("runs", runID), nil, &task); err != nil {
+	if err := a.inTurn(minimal(ctx), downloadTimeout, path("runs", runID), nil, &task); err != nil {
 		return nil, err
 	}
 	if err := a.request(ctx, path("session"), nil, &session); err != nil || session.Role != "operator" {

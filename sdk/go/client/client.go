@@ -71,6 +71,7 @@ type Client struct {
 	topics  *resultTopics
 	readers *readers
 	api     *api // nil without one
+	watcher runWatcher
 	logins  loginWatch
 
 	closed     context.Context

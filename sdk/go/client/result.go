@@ -134,12 +134,14 @@ func (c *Client) poll(ctx context.Context, taskID string) (*Event, error) {
 		run, err := c.api.latest(ctx, taskID)
 		switch {
 		case errors.Is(err, ErrTaskNotFound) && time.Since(began) < notFoundTime:
+			err = sleep(ctx, time.Until(nextPoll(began)))
 		case err != nil:
-			return nil, err
-		case run.Status != "pending" && run.Status != "running":
+		case run.isOpen():
+			err = c.awaitRun(ctx, run.RunID, began) // a retry or continuation may follow it
+		default:
 			return c.api.ending(ctx, run.RunID, run.Status)
 		}
-		if err := sleep(ctx, min(max(100*time.Millisecond, time.Since(began)/4), 10*time.Second)); err != nil {
+		if err != nil {
 			return nil, err
 		}
 	}

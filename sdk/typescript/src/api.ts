@@ -113,6 +113,14 @@ export interface Schedule {
 
 type Query = Record<string, string | number | string[] | undefined>;
 
+interface RequestOptions {
+  body?: object;
+  query?: Query;
+  waits?: boolean;
+  /** Asks for the outcome of a task or run, without its input and history. */
+  minimal?: boolean;
+}
+
 function refusal(status: number, problem: { detail?: string; code?: string } | null): ApiError {
   return new ApiError(String(problem?.detail ?? `status ${status}`), status, undefined, problem?.code);
 }
@@ -196,12 +204,13 @@ export class Api {
 
   async request(
     path: string[],
-    { body, query, waits = false }: { body?: object; query?: Query; waits?: boolean } = {},
+    { body, query, waits = false, minimal = false }: RequestOptions = {},
   ): Promise<ReturnType<typeof parse>> {
     const data = body && encode("the request", body, false, Infinity);
     const isRun = path[0] === "runs" && path.length > 1;
     const timeoutMs = (isRun ? DOWNLOAD_MS : TIMEOUT_MS) + Math.floor((data?.length ?? 0) / UPLOAD_BYTES_PER_SECOND) * 1000;
     const request = this.create(path, query, data, waits);
+    if (minimal) request.setHeader("prefer", "return=minimal");
     let timer, status, answer;
     try {
       [status, answer] = await new Promise<[number, ReturnType<typeof parse>]>((resolve, reject) => {
@@ -276,14 +285,22 @@ export class Api {
   }
 
   private task(taskId: string): Promise<ReturnType<typeof parse>> {
-    return this.request(["tasks", taskId]).catch((error) => {
+    return this.request(["tasks", taskId], { minimal: true }).catch((error) => {
       throw error.status === 404 ? new TaskNotFound(error.message) : error;
     });
   }
 
+  /** Returns those of up to 50 runs that have not ended. */
+  async openRuns(runIds: string[]): Promise<Set<string>> {
+    const page = await this.request(["runs"], { query: { run: runIds, limit: runIds.length } });
+    const runs: { run_id: string; status: string }[] = page.items;
+    return new Set(runs.filter((run) => ["pending", "running"].includes(run.status)).map((run) => run.run_id));
+  }
+
   /** Returns an ended run as a result event, or undefined if its payload is not certain to be the original. */
   async ending({ runId, status }: Pick<RunInfo, "runId" | "status">): Promise<ResultEvent | undefined> {
-    const stored = (await this.request(["runs", runId])).runs.find((run: { run_id: string }) => run.run_id === runId);
+    const { runs } = await this.request(["runs", runId], { minimal: true });
+    const stored = runs.find((run: { run_id: string }) => run.run_id === runId);
     if (!stored || (await this.request(["session"])).role !== "operator") return undefined;
     const name = status === "succeeded" ? "output" : "failure";
     const payload = stringify(stored[name] ?? null);

@@ -101,21 +101,28 @@ class Api:
         if self._url.scheme not in ("http", "https") or not self._url.hostname:
             raise ValueError(f"api {url!r} must be an http or https URL")
 
-    def request(self, *path: str, body: Object | None = None, query: Object | None = None) -> Any:
-        with self.open(*path, body=body, query=query) as response:
+    def request(
+        self, *path: str, body: Object | None = None, query: Object | None = None, minimal: bool = False
+    ) -> Any:
+        with self.open(*path, body=body, query=query, minimal=minimal) as response:
             return _json.parse(response.read().decode())
 
     @contextlib.contextmanager
     def open(
-        self, *path: str, body: Object | None = None, query: Object | None = None
+        self, *path: str, body: Object | None = None, query: Object | None = None, minimal: bool = False
     ) -> Iterator[http.client.HTTPResponse]:
-        """Yield a successful response. Raises ApiError, also if reading it fails."""
+        """Yield a successful response. Raises ApiError, also if reading it fails.
+
+        `minimal` asks for the outcome of a task or run, without its input and history.
+        """
         target = "/".join([self._url.path.rstrip("/"), "api/v1", *(quote(part, safe="") for part in path)])
         is_run = path[0] == "runs" and len(path) > 1
         takes_tenant = path[0] not in ("session", "uploads") and not is_run
         if parameters := ({"tenant": self._tenant_id} if takes_tenant else {}) | (query or {}):
             target += "?" + urlencode(parameters, doseq=True)
         headers = {"Authorization": f"Bearer {self._token}"} if self._token else {}
+        if minimal:
+            headers["Prefer"] = "return=minimal"
         data = None if body is None else encode("the request", body, limit=False).encode()
         if data:
             headers["Content-Type"] = "application/json"
@@ -162,7 +169,7 @@ class Api:
         if run := next(self.runs({"task": task_id, "limit": 1}), None):
             return run
         try:
-            self.request("tasks", task_id)
+            self.request("tasks", task_id, minimal=True)
         except ApiError as error:
             if error.status != http.HTTPStatus.NOT_FOUND:
                 raise
@@ -171,9 +178,14 @@ class Api:
             return run
         raise TaskNotFound(f"there is no task {task_id}")
 
+    def open_runs(self, run_ids: set[str]) -> set[str]:
+        """Return those of up to 50 runs that have not ended."""
+        page = self.request("runs", query={"run": sorted(run_ids), "limit": len(run_ids)})
+        return {run["run_id"] for run in page["items"] if run["status"] in ("pending", "running")}
+
     def ending(self, run_id: str, status: str) -> Object | None:
         """Return the ended run as a result event, or None if its payload is not certain to be the original."""
-        task = self.request("runs", run_id)
+        task = self.request("runs", run_id, minimal=True)
         stored = next((item for item in task["runs"] if item["run_id"] == run_id), None)
         if stored is None or self.request("session")["role"] != "operator":
             return None

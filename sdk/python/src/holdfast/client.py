@@ -20,7 +20,8 @@ from . import events, streams
 from ._client._connection import Connection, delivery_error
 from ._client._ids import new_id
 from ._client._poller import Poll, Poller
-from ._client._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
+from ._client._reader import REFRESH_SECONDS, Wait, decode, is_group_denied
+from ._client._recent import Offsets
 from ._client._topics import Partition, ResultTopics
 from ._run import _entity
 from ._values import _forms
@@ -136,7 +137,7 @@ class Submission[Out]:
         if submitted or connection.poller is None:
             connection.reader.add(wait)
         if connection.poller:
-            connection.poller.add(Poll(wait, in_reader=submitted), delay=0.2 if submitted else 0)
+            connection.poller.add(Poll(wait, in_reader=submitted))
         return wait.future
 
     def _output(self, event: Event) -> Out:

@@ -1,18 +1,11 @@
 // One loop that reads the results topic for all waits of a client.
 // Every partition is read, because adding partitions moves a task's later events.
-import { setTimeout as delay } from "node:timers/promises";
 import { type Offsets, POLL_MS, type TopicReader } from "../kafka/reader.js";
+import { Pass } from "./pass.js";
 import type { Wait } from "./wait.js";
 
 const MAX_PASSES = 4;
-
-/** Waits that read the topic together. */
-interface Pass {
-  cursor: Offsets;
-  waits: Wait[];
-  /** The partitions whose end it has reached at least once. */
-  scanned: Set<number>;
-}
+const IDLE_MS = 10_000;
 
 function earliest(starts: Offsets[]): Offsets {
   const cursor = new Map(starts[0]);
@@ -27,7 +20,10 @@ function earliest(starts: Offsets[]): Offsets {
 
 export class Results {
   private added: Wait[] = [];
+  private passes: Pass[] = [];
   private running = false;
+  private wake?: () => void;
+  private idleTimer?: NodeJS.Timeout;
 
   /** `onJoined` takes over a wait whose submission proved to be a duplicate. The task may have ended long ago. */
   constructor(
@@ -37,63 +33,62 @@ export class Results {
 
   add(wait: Wait): void {
     this.added.push(wait);
+    this.wake?.();
     if (this.running) return;
+    clearTimeout(this.idleTimer);
     this.running = true;
     setImmediate(() => void this.run());
   }
 
-  /** New waits get a pass of their own, so that a search from the beginning does not delay the others. */
   private async run(): Promise<void> {
-    let passes: Pass[] = [];
-    while (passes.length || this.added.length) {
-      if (this.added.length && passes.length < MAX_PASSES) {
-        const cursor = earliest(this.added.map((wait) => wait.start));
-        passes.push({ cursor, waits: this.added, scanned: new Set() });
-        this.added = [];
-      }
-      const atEnd = await Promise.all(passes.map((pass) => this.advance(pass)));
-      const current = passes.filter((_, index) => atEnd[index]);
-      passes = passes.filter((_, index) => !atEnd[index]);
-      const idle = !passes.length;
-      const cursor = earliest(current.map((pass) => pass.cursor));
-      if (current[0]) passes.push({ ...current[0], cursor, waits: current.flatMap((pass) => pass.waits) });
-      for (const pass of passes) pass.waits = pass.waits.filter((wait) => !wait.done);
-      passes = passes.filter((pass) => pass.waits.length);
-      if (idle && passes.length) await delay(POLL_MS);
+    const active = () => this.passes.filter((pass) => pass.waits.size);
+    while (this.added.length || active().length) {
+      this.admit();
+      await Promise.all(active().map((pass) => pass.advance(this.reader)));
+      this.merge();
+      if (!this.added.length && active().length && active().every((pass) => pass.atEnd)) await this.pause();
     }
     this.running = false;
+    this.idleTimer = setTimeout(() => (this.passes = []), IDLE_MS).unref();
   }
 
-  /** Returns whether the pass has reached the end of the topic. */
-  private async advance(pass: Pass): Promise<boolean> {
-    let reads;
-    try {
-      reads = await this.reader.read(pass.cursor);
-    } catch (error) {
-      await this.reader.outlast(error).catch(() => pass.waits.forEach((wait) => wait.reject(error)));
-      return false;
+  /**
+   * A wait joins a pass that has caught up, if its recent records reach back far enough.
+   * The others get a pass of their own, so that a search from the beginning delays no earlier wait.
+   */
+  private admit(): void {
+    const older: Wait[] = [];
+    for (const wait of this.added) {
+      const pass = this.passes.find(({ caughtUp, recent }) => caughtUp && recent.covers(wait.start));
+      if (pass) pass.add(wait);
+      else older.push(wait);
     }
-    const messages = reads.flatMap((read) => read.messages);
-    const byTask = new Map<string, Wait[]>(messages.map((message) => [message.key, []]));
-    for (const wait of pass.waits) byTask.get(wait.taskId)?.push(wait);
-    for (const message of messages)
-      for (const wait of byTask.get(message.key)!) {
-        try {
-          wait.see(message);
-        } catch (error) {
-          wait.reject(error);
-        }
-      }
-    const behind = reads.filter((read) => !read.atEnd).map((read) => read.partition);
-    for (const { partition, atEnd } of reads) if (atEnd) pass.scanned.add(partition);
-    if (pass.scanned.size < reads.length) return false;
-    pass.waits = pass.waits.filter((wait) => {
-      // An end counts only at the end of its partition, because a retry may follow it.
-      const joined = !wait.done && !behind.some((partition) => wait.partitions.has(partition)) && wait.decide();
-      if (joined) this.onJoined(wait);
-      else wait.expire();
-      return !joined;
-    });
-    return !behind.length;
+    this.added = older;
+    if (!older.length) return;
+    this.passes = this.passes.filter((pass) => pass.waits.size);
+    if (this.passes.length >= MAX_PASSES) return;
+    const pass = new Pass(earliest(older.map((wait) => wait.start)), this.onJoined);
+    for (const wait of older) pass.add(wait);
+    this.passes.push(pass);
+    this.added = [];
+  }
+
+  /** Of the passes at the end of the topic, keeps the one that remembers most. It also stays a while without waits. */
+  private merge(): void {
+    const current = this.passes.filter((pass) => pass.atEnd && performance.now() - pass.readAt < IDLE_MS);
+    let kept = current[0];
+    for (const pass of current) if (pass.recent.covers(kept!.recent.floor)) kept = pass;
+    for (const pass of current) if (pass !== kept && kept!.recent.covers(pass.cursor)) pass.moveWaits(kept!);
+    kept ??= this.passes.find((pass) => pass.caughtUp && performance.now() - pass.readAt < IDLE_MS);
+    this.passes = this.passes.filter((pass) => pass.waits.size || pass === kept);
+  }
+
+  /** Ends early for a new wait. */
+  private async pause(): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = setTimeout(resolve, POLL_MS);
+    this.wake = resolve;
+    await promise;
+    clearTimeout(timer);
   }
 }

@@ -62,6 +62,11 @@ export class Wait {
     return this.deadline - performance.now();
   }
 
+  /** The performance.now() from which decide() or expire() can end the wait without a new event. */
+  get dueAt(): number {
+    return Math.min(this.deadline, this.limit?.at ?? Infinity);
+  }
+
   resolve(event: ResultEvent): void {
     this.finish();
     this.outcome.resolve(event);

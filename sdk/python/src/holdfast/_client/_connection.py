@@ -13,7 +13,8 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 from .._values._values import Object
 from ._consumer import WatchedConsumer
 from ._poller import Poller
-from ._reader import Offsets, Reader
+from ._reader import Reader
+from ._recent import Offsets
 from ._topics import Partition, ResultTopics
 
 _REQUEST_SECONDS = 30

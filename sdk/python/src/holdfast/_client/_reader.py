@@ -5,6 +5,7 @@ import itertools
 import logging
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, InvalidStateError
 from dataclasses import dataclass, field, replace
@@ -18,15 +19,15 @@ from ..api import ResultGone, TaskNotFound
 from ..errors import HoldfastError
 from ..events import Event
 from ._consumer import WatchedConsumer
+from ._recent import Offsets, Recent, position
 from ._topics import Partition, ResultTopics
 
-Offsets = dict[Partition, int]
-"""By partition. A missing partition is read from its beginning."""
 REFRESH_SECONDS = 5
 SEARCH_SECONDS = 60
 _QUEUED_SECONDS = 86_400
 _CONNECT_SECONDS = 30
 _IDLE_SECONDS = 10
+_POLL_SECONDS = 0.01
 _ENDS = (events.RunSucceeded, events.RunFailed, events.RunCancelled)
 
 
@@ -140,7 +141,8 @@ class Wait:
 
 
 class Reader:
-    """Thread-safe. Waits that arrive during a pass over the topic share the next pass.
+    """Thread-safe. A wait joins the current pass over the topic if the recent records reach back to its start.
+    The others share the next pass.
 
     Every partition is read, because a new partition or route moves a task's later events. The thread ends when idle.
     """
@@ -151,16 +153,21 @@ class Reader:
         self._new: list[Wait] = []
         self._thread: threading.Thread | None = None
         self._closing = False
+        self._added = threading.Event()
+        self._done: deque[Wait] = deque()
         # The rest belongs to the thread.
-        self._waits: dict[bytes, list[Wait]] = {}
+        self._waits: dict[bytes, set[Wait]] = {}
         self._changed: set[Wait] = set()
         self._cursor: Offsets = {}
+        self._recent: Recent | None = None  # None before the first pass
         self._scanning: set[Partition] = set()  # partitions whose end this pass has not reached
         self._behind: set[Partition] = set()
 
     def add(self, wait: Wait) -> None:
+        wait.future.add_done_callback(lambda _: self._done.append(wait))
         with self._lock:
             self._new.append(wait)
+            self._added.set()
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name="holdfast-results", daemon=True)
                 self._thread.start()
@@ -179,6 +186,8 @@ class Reader:
                     for wait in [*self._new, *(wait for waits in self._waits.values() for wait in waits)]:
                         settle(wait.future, error)
                     self._new, self._waits, self._changed, self._thread = [], {}, set(), None
+                    self._recent = None
+                    self._done.clear()
 
     def _follow(self, cleanup: contextlib.ExitStack) -> None:
         consumer = cleanup.enter_context(contextlib.closing(self._open()))
@@ -201,32 +210,64 @@ class Reader:
                 if not self._scanning:
                     for wait in itertools.chain(*self._waits.values()):
                         wait.give_up()
-            self._waits = {
-                key: left for key, waits in self._waits.items() if (left := [w for w in waits if not w.future.done()])
-            }
+            while self._done:
+                self._remove(self._done.popleft())
             with self._lock:
+                self._added.clear()
                 self._new = [wait for wait in self._new if not wait.future.done()]
                 if self._waits or self._new:
                     busy = now
                 elif now - busy > _IDLE_SECONDS:
-                    self._thread = None
+                    self._thread = self._recent = None
                     return
-                new = self._new if partitions and not (self._waits and self._scanning) else []
-                if new:
-                    self._new = []
-            if new or (partitions != known and self._waits):
-                self._begin_pass(consumer, partitions, new)
-            for message in consumer.consume(2000, 0.01):
+                joining, starting = self._admit() if partitions else ([], [])
+            for wait in joining:
+                self._join(wait)
+            if starting or (self._recent and partitions != known):
+                self._begin_pass(consumer, partitions, starting)
+            messages = consumer.consume(2000, 0)
+            for message in messages:
                 self._take(message)
             if not self._scanning:
                 self._decide()
+            if not messages:
+                self._added.wait(_POLL_SECONDS)
         raise HoldfastError("the client was closed during the wait")
 
+    def _admit(self) -> tuple[list[Wait], list[Wait]]:
+        """Take the new waits that can join this pass, and those that begin the next. The caller holds the lock."""
+        # A pass that lost its waits before it reached the end may still have far to go.
+        recent = self._recent if self._waits or not self._scanning else None
+        joining: list[Wait] = []
+        older: list[Wait] = []
+        for wait in self._new:
+            (joining if recent and recent.covers(wait.start) else older).append(wait)
+        if self._waits and self._scanning:
+            self._new = older
+            return joining, []
+        self._new = []
+        return joining, older
+
+    def _join(self, wait: Wait) -> None:
+        key = wait.task_id.encode()
+        self._waits.setdefault(key, set()).add(wait)
+        for message in self._recent.of(key) if self._recent else ():
+            self._show(wait, message)
+
+    def _remove(self, wait: Wait) -> None:
+        key = wait.task_id.encode()
+        self._changed.discard(wait)
+        if waits := self._waits.get(key):
+            waits.discard(wait)
+            if not waits:
+                del self._waits[key]
+
     def _begin_pass(self, consumer: Consumer, partitions: set[Partition], new: list[Wait]) -> None:
-        starts = [wait.start for wait in new] + ([self._cursor] if self._waits else [])
-        for wait in new:
-            self._waits.setdefault(wait.task_id.encode(), []).append(wait)
+        starts = [wait.start for wait in new] + ([self._cursor] if self._waits or not new else [])
         self._cursor = {p: min(start.get(p, OFFSET_BEGINNING) for start in starts) for p in partitions}
+        self._recent = Recent(self._cursor)
+        for wait in new:
+            self._join(wait)
         self._assign(consumer)
 
     def _assign(self, consumer: Consumer) -> None:
@@ -234,7 +275,7 @@ class Reader:
         consumer.assign([TopicPartition(*p, offset) for p, offset in self._cursor.items()])
 
     def _take(self, message: Message) -> None:
-        partition, offset = (message.topic() or "", message.partition() or 0), message.offset() or 0
+        partition, offset = position(message)
         if error := message.error():
             if error.code() == KafkaError._PARTITION_EOF:
                 self._scanning.discard(partition)
@@ -244,12 +285,17 @@ class Reader:
             return
         self._cursor[partition] = offset + 1
         self._behind.add(partition)
+        if self._recent:
+            self._recent.add(message)
         for wait in self._waits.get(message.key() or b"", ()):
-            self._changed.add(wait)
-            try:
-                wait.see(message, partition, offset)
-            except HoldfastError as problem:
-                settle(wait.future, problem)
+            self._show(wait, message)
+
+    def _show(self, wait: Wait, message: Message) -> None:
+        self._changed.add(wait)
+        try:
+            wait.see(message, *position(message))
+        except HoldfastError as problem:
+            settle(wait.future, problem)
 
     def _decide(self) -> None:
         # An end counts only at the end of its partition, because a retry may follow it.
@@ -259,5 +305,5 @@ class Reader:
             if isinstance(latest, _ENDS):
                 settle(wait.future, latest)
             elif latest is None and wait.request_id and wait.joined and not wait.future.done():
-                self._waits[wait.task_id.encode()].remove(wait)
+                self._remove(wait)
                 self.add(replace(wait, request_id=None, start={}))  # it may have ended long ago

@@ -17,11 +17,13 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.stream.Collectors;
 
 /** Requests to the HTTP API. Thread-safe. Redirects are not followed, so the token goes nowhere else. */
 final class Api {
@@ -160,7 +162,7 @@ final class Api {
         List<JsonNode> runs = items("runs", Map.of("task", Names.id("task ID", taskId)), 1);
         if (runs.isEmpty()) {
             try {
-                get(Map.of(), "tasks", taskId); // its refusal has an explanation
+                outcome("tasks", taskId); // its refusal has an explanation
             } catch (ApiException e) {
                 throw e.status() == 404 ? new TaskNotFoundException(e.getMessage()) : e;
             }
@@ -172,10 +174,29 @@ final class Api {
                 .orElseThrow(() -> new TaskNotFoundException("there is no task " + taskId));
     }
 
+    /** Returns those of up to 50 runs that have not ended. */
+    Set<String> openRuns(List<String> runIds) {
+        return items("runs", Map.of("run", runIds), runIds.size()).stream()
+                .filter(run -> isOpen(run.path("status").asText()))
+                .map(run -> run.path("run_id").asText())
+                .collect(Collectors.toSet());
+    }
+
+    static boolean isOpen(String status) {
+        return status.equals("pending") || status.equals("running");
+    }
+
+    /** Asks for a task or run without its input and history. */
+    private JsonNode outcome(String... path) {
+        return answer(
+                request(Map.of(), path).header("Prefer", "return=minimal").build(),
+                path[0].equals("runs") ? DOWNLOAD_TIMEOUT : TIMEOUT);
+    }
+
     /** Returns the ended run as a result event, unless its payload is not certain to be the original. */
     Optional<Event> ending(String runId, String status) {
         String field = status.equals("succeeded") ? "output" : "failure";
-        JsonNode task = answer(request(Map.of(), "runs", runId).build(), DOWNLOAD_TIMEOUT);
+        JsonNode task = outcome("runs", runId);
         return Json.items(task.path("runs"))
                 .filter(run -> run.path("run_id").asText().equals(runId))
                 .filter(run -> run.path("output_intact").asBoolean()
