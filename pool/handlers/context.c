@@ -5,13 +5,14 @@
 #include "pool/ingest/replay_int.h"
 #include "pool/run/wide_wait_int.h"
 #include "pool/run/saved_progress_int.h"
+#include "schemas/codec/json_large.h"
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/entity.h"
 
 static void put_json(struct json_builder *b, struct json_node *o, const char *key, struct span json,
                      const char *absent)
 {
-    json_put_raw(b, o, key, span_is_null(json) ? span_of(absent) : json);
+    json_put_node(b, o, key, json_new_raw_borrowed(b, span_is_null(json) ? span_of(absent) : json));
 }
 
 static void put_run(struct json_builder *b, struct json_node *o, const char *key, struct uuid run)
@@ -76,7 +77,7 @@ static struct json_node *describe(const struct session *s, struct json_builder *
     put_json(b, c, "signals", s->signals, "[]");
     put_json(b, c, "earlier", s->live.changes_only ? SPAN_NULL : s->earlier, "[]");
     if (!span_is_null(s->journal))
-        json_put_raw(b, c, "journal", s->journal);
+        json_put_node(b, c, "journal", json_new_raw_borrowed(b, s->journal));
     if (session_since_epoch(s) != 0)
         json_put_integer(b, c, "since_epoch", session_since_epoch(s));
     /* This step will consume the signal, so it must not be told of a timeout: the signal may have
@@ -115,6 +116,6 @@ void context_write(const struct session *s, struct text *t)
             json_put_integer(b, line, "sent_ms", clock_wall_us() / CLOCK_MS);
         json_put_integer(b, line, "timeout_ms", s->config->timeout_ms);
     }
-    text_add_span(t, json_build(b, line));
+    json_build_into(line, t);
     text_add_char(t, '\n');
 }

@@ -48,9 +48,8 @@ static size_t escape(unsigned char c, char ret[8])
     return 2;
 }
 
-void canon_text(struct canon_out *out, struct span s)
+static void write_escaped(struct canon_out *out, struct span s)
 {
-    canon_bytes(out, "\"", 1);
     size_t plain = 0; /* start of what needs no escape */
     for (size_t i = 0; i < s.n; i++) {
         unsigned char c = (unsigned char)s.p[i];
@@ -63,6 +62,12 @@ void canon_text(struct canon_out *out, struct span s)
         plain = i + 1;
     }
     canon_bytes(out, s.p + plain, s.n - plain);
+}
+
+void canon_text(struct canon_out *out, struct span s)
+{
+    canon_bytes(out, "\"", 1);
+    write_escaped(out, s);
     canon_bytes(out, "\"", 1);
 }
 
@@ -145,6 +150,35 @@ struct span canon_rounded(struct span canonical, struct arena *arena)
     return rounded.p == exact.p ? SPAN_NULL : rounded;
 }
 
+/* ---- hashing a text without holding all of it ---- */
+
+enum { PIECE_BYTES = 64 << 10 };
+
+static void hash_bytes(struct canon_out *out, struct span bytes)
+{
+    CHECK(EVP_DigestUpdate(out->hash, bytes.p, bytes.n) == 1);
+    out->n = 0;
+}
+
+/* The buffer must hold whole tokens, so that its numbers can be told from its strings. */
+static void hash_tokens(struct canon_out *out)
+{
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    hash_bytes(out, canon_by_value((struct span){out->p, out->n}, scratch));
+}
+
+static void hash_long_text(struct canon_out *out, struct span s)
+{
+    hash_tokens(out);
+    hash_bytes(out, SPAN_LIT("\""));
+    for (size_t at = 0; at < s.n; at += PIECE_BYTES) {
+        size_t n = s.n - at < PIECE_BYTES ? s.n - at : PIECE_BYTES;
+        write_escaped(out, (struct span){s.p + at, n});
+        hash_bytes(out, (struct span){out->p, out->n});
+    }
+    hash_bytes(out, SPAN_LIT("\""));
+}
+
 /* ---- 3.2.3: members in the order of their keys' UTF-16 code units ---- */
 
 struct member {
@@ -215,6 +249,8 @@ static void write_array(struct canon_out *out, const struct json_value *v)
 
 static void write_value(struct canon_out *out, const struct json_value *v)
 {
+    if (out->hash != NULL && out->n > PIECE_BYTES)
+        hash_tokens(out);
     switch (json_kind(v)) {
     case JSON_NULL:
         canon_bytes(out, "null", 4);
@@ -226,7 +262,10 @@ static void write_value(struct canon_out *out, const struct json_value *v)
         write_number(out, v);
         return;
     case JSON_STRING:
-        canon_text(out, json_text(v));
+        if (out->hash != NULL && json_text(v).n > PIECE_BYTES)
+            hash_long_text(out, json_text(v));
+        else
+            canon_text(out, json_text(v));
         return;
     case JSON_ARRAY:
         write_array(out, v);
@@ -255,12 +294,22 @@ static void fetch_sha256(void)
     sha256 = EVP_MD_fetch(NULL, "SHA256", NULL);
 }
 
-struct digest digest_bytes(struct span bytes)
+static EVP_MD_CTX *digest_begin(void)
 {
     CHECK(pthread_once(&sha256_once, fetch_sha256) == 0 && sha256 != NULL);
+    EVP_MD_CTX *hash = EVP_MD_CTX_new();
+    CHECK(hash != NULL && EVP_DigestInit_ex(hash, sha256, NULL) == 1);
+    return hash;
+}
+
+/* Hashes the last bytes, and frees `hash`. */
+static struct digest digest_end(EVP_MD_CTX *hash, struct span last)
+{
     unsigned char md[EVP_MAX_MD_SIZE];
     unsigned int n = 0;
-    CHECK(EVP_Digest(bytes.p, bytes.n, md, &n, sha256, NULL) == 1 && n == 32);
+    CHECK(EVP_DigestUpdate(hash, last.p, last.n) == 1);
+    CHECK(EVP_DigestFinal_ex(hash, md, &n) == 1 && n == 32);
+    EVP_MD_CTX_free(hash);
     struct digest d;
     memcpy(d.text, "sha256:", 7);
     for (unsigned int i = 0; i < n; i++) {
@@ -271,9 +320,16 @@ struct digest digest_bytes(struct span bytes)
     return d;
 }
 
+struct digest digest_bytes(struct span bytes)
+{
+    return digest_end(digest_begin(), bytes);
+}
+
 struct digest digest_json(const struct json_value *v, struct arena *arena)
 {
-    return digest_bytes(canon_by_value(canon_write(v, arena), arena));
+    struct canon_out out = {.arena = arena, .hash = digest_begin()};
+    write_value(&out, v);
+    return digest_end(out.hash, canon_by_value(canon_end(&out), arena));
 }
 
 struct span digest_canonical(struct span canonical, struct arena *arena)

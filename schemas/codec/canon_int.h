@@ -13,6 +13,7 @@ struct canon_out {
     struct arena *arena;
     char *p;
     size_t n, cap;
+    struct evp_md_ctx_st *hash; /* only in digest_json(): consumes the text piece by piece */
 };
 void canon_grow(struct canon_out *out, size_t n); /* room for n more */
 

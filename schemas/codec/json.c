@@ -7,6 +7,7 @@
 
 #include "schemas/codec/decimal.h"
 #include "schemas/codec/json_int.h"
+#include "schemas/codec/json_large.h"
 
 /* struct json_value is yyjson_val and struct json_node is yyjson_mut_val under another name: no
  * other file looks inside, and no wrapper has to be allocated. */
@@ -566,6 +567,11 @@ struct json_node *json_new_raw(struct json_builder *b, struct span json)
     return json.p == NULL ? json_new_null(b) : node(yyjson_mut_rawncpy(doc_of(b), json.p, json.n));
 }
 
+struct json_node *json_new_raw_borrowed(struct json_builder *b, struct span json)
+{
+    return json.p == NULL ? json_new_null(b) : node(yyjson_mut_rawn(doc_of(b), json.p, json.n));
+}
+
 void json_put(struct json_builder *b, struct json_node *object, struct span key,
               struct json_node *v)
 {
@@ -617,14 +623,39 @@ void json_put_raw(struct json_builder *b, struct json_node *object, const char *
     json_put(b, object, span_of(key), json_new_raw(b, json));
 }
 
-struct span json_build(struct json_builder *b, const struct json_node *root)
+static struct span build(const struct json_node *root, const yyjson_alc *alc)
 {
-    yyjson_alc alc = doc_of(b)->alc;
     size_t n = 0;
     /* A command-line argument may not be UTF-8; the decoder then reports it. */
     const yyjson_write_flag flags = YYJSON_WRITE_ALLOW_INVALID_UNICODE;
-    char *text = yyjson_mut_val_write_opts(mut(root), flags, &alc, &n, NULL);
+    char *text = yyjson_mut_val_write_opts(mut(root), flags, alc, &n, NULL);
     return written(text, n);
+}
+
+struct span json_build(struct json_builder *b, const struct json_node *root)
+{
+    return build(root, &doc_of(b)->alc);
+}
+
+/* yyjson's writer has a single buffer. This allocator places it in the spare capacity of a text,
+ * aligned because the writer keeps its stack there too. */
+static void *spare_malloc(void *ctx, size_t size)
+{
+    struct text *out = ctx;
+    size_t padding = -out->n % alignof(max_align_t);
+    return text_reserve(out, padding + size) + padding;
+}
+
+static void *spare_realloc(void *ctx, void *, size_t, size_t size)
+{
+    return spare_malloc(ctx, size);
+}
+
+void json_build_into(const struct json_node *root, struct text *out)
+{
+    struct span json = build(root, &(yyjson_alc){spare_malloc, spare_realloc, alc_free, out});
+    memmove(out->p + out->n, json.p, json.n + 1);
+    out->n += json.n;
 }
 
 const struct json_value *json_seal(struct json_builder *b, const struct json_node *root)

@@ -93,8 +93,9 @@ static void write_omitted(struct canon_out *out, const struct result_event *e, c
     struct json_limits limits = {.any_number = true};
     struct json_error error;
     const struct json_value *body;
-    bool readable = json_parse(e->body, &limits, out->arena, &body, &error);
-    struct digest digest = readable ? digest_json(body, out->arena) : digest_bytes(e->body);
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    bool readable = json_parse(e->body, &limits, scratch, &body, &error);
+    struct digest digest = readable ? digest_json(body, scratch) : digest_bytes(e->body);
     member_integer(out, ",\"omitted\":{\"bytes\":", (int64_t)e->body.n);
     member_text(out, ",\"digest\":", span_of(digest.text));
     const char *id = e->has_run ? run : shell_word(e->task_id, out->arena);
@@ -141,6 +142,14 @@ static struct span write_value(const struct result_event *e, const struct result
     return span_is_null(value) ? write_value(e, options, true, uuid, run, time, arena) : value;
 }
 
+/* Whether the body alone exceeds the limit. MessagePack can be much shorter than the JSON. */
+static bool cannot_fit(const struct result_event *e, const struct result_options *options)
+{
+    struct span body = without_blanks_around(e->body);
+    return options->encoding == RESULT_JSON && options->max_bytes > 0 && body.n >= 2 &&
+           without_blanks_around((struct span){body.p + 1, body.n - 2}).n > options->max_bytes;
+}
+
 /* ---- record ---- */
 
 static void add(struct result *r, const char *name, struct span value)
@@ -171,8 +180,9 @@ void result_encode(const struct result_event *event, const struct result_options
     rfc3339_format(event->at_us, time);
 
     struct result r = {.key = arena_dup(arena, event->task_id)};
-    r.value = write_value(event, options, options->omit_body, uuid, run, time, arena);
-    if (options->max_bytes > 0 && r.value.n > options->max_bytes)
+    bool omit = options->omit_body || cannot_fit(event, options);
+    r.value = write_value(event, options, omit, uuid, run, time, arena);
+    if (!omit && options->max_bytes > 0 && r.value.n > options->max_bytes)
         r.value = write_value(event, options, true, uuid, run, time, arena);
 
     add(&r, "ce_specversion", SPAN_LIT("1.0"));

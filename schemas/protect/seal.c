@@ -3,7 +3,6 @@
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
-#include <openssl/hmac.h>
 #include <openssl/rand.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +10,7 @@
 #include "base/memory.h"
 #include "base/text.h"
 #include "schemas/messages/omitted.h"
+#include "schemas/protect/seal_int.h"
 
 enum { NONCE_BYTES = 12, TAG_BYTES = 16, MARK_BYTES = 16, MAC_BYTES = 32 };
 static const char version[] = "v1";
@@ -25,14 +25,19 @@ struct seal {
 static void mac(const unsigned char *key, struct span a, struct span b,
                 unsigned char ret[MAC_BYTES])
 {
-    struct text t CLEANUP(text_free) = TEXT_EMPTY;
-    unsigned int n = 0;
-    text_add_span(&t, a);
-    text_add_char(&t, '\n');
-    text_add_span(&t, b);
-    CHECK(HMAC(EVP_sha256(), key, MAC_BYTES, (const unsigned char *)t.p, t.n, ret, &n) != NULL &&
-          n == MAC_BYTES);
-    OPENSSL_cleanse(t.p, t.n);
+    const OSSL_PARAM sha256[] = {OSSL_PARAM_construct_utf8_string("digest", (char[]){"SHA256"}, 0),
+                                 OSSL_PARAM_construct_end()};
+    const struct span parts[] = {a, SPAN_LIT("\n"), b};
+    EVP_MAC *hmac = EVP_MAC_fetch(NULL, "HMAC", NULL);
+    CHECK(hmac != NULL);
+    EVP_MAC_CTX *ctx = EVP_MAC_CTX_new(hmac);
+    CHECK(ctx != NULL && EVP_MAC_init(ctx, key, MAC_BYTES, sha256) == 1);
+    for (size_t i = 0; i < COUNT_OF(parts); i++)
+        CHECK(EVP_MAC_update(ctx, (const unsigned char *)parts[i].p, parts[i].n) == 1);
+    size_t n = 0;
+    CHECK(EVP_MAC_final(ctx, ret, &n, MAC_BYTES) == 1 && n == MAC_BYTES);
+    EVP_MAC_CTX_free(ctx);
+    EVP_MAC_free(hmac);
 }
 
 struct seal *seal_new(const struct config *cfg)
@@ -114,14 +119,15 @@ static struct span encrypt(const struct seal *seal, const struct config_key *key
     return (struct span){(const char *)data, n};
 }
 
+/* In place: `data` must be writable, and *ret points into it. */
 static bool decrypt(const struct seal *seal, const struct config_key *key, struct span bound,
-                    struct span data, struct arena *arena, struct span *ret)
+                    struct span data, struct span *ret)
 {
     if (data.n < NONCE_BYTES + TAG_BYTES || data.n >= INT32_MAX)
         return false;
     size_t n = data.n - NONCE_BYTES - TAG_BYTES;
-    const unsigned char *from = (const unsigned char *)data.p;
-    unsigned char *plain = arena_alloc(arena, n + 1), tag[TAG_BYTES];
+    unsigned char *from = (unsigned char *)(uintptr_t)data.p;
+    unsigned char *plain = from + NONCE_BYTES, tag[TAG_BYTES];
     memcpy(tag, from + NONCE_BYTES + n, TAG_BYTES);
     EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();
     int done = 0, rest = 0;
@@ -129,7 +135,7 @@ static bool decrypt(const struct seal *seal, const struct config_key *key, struc
     bool good =
         EVP_DecryptInit_ex2(ctx, seal->cipher, key->bytes, from, NULL) == 1 &&
         EVP_DecryptUpdate(ctx, NULL, &done, (const unsigned char *)bound.p, (int)bound.n) == 1 &&
-        EVP_DecryptUpdate(ctx, plain, &done, from + NONCE_BYTES, (int)n) == 1 &&
+        EVP_DecryptUpdate(ctx, plain, &done, plain, (int)n) == 1 &&
         EVP_CIPHER_CTX_ctrl(ctx, EVP_CTRL_AEAD_SET_TAG, TAG_BYTES, tag) == 1 &&
         EVP_DecryptFinal_ex(ctx, plain + done, &rest) == 1;
     EVP_CIPHER_CTX_free(ctx);
@@ -213,19 +219,33 @@ bool seal_leaves(const struct seal *seal, struct span json)
     return span_is_null(json) || (seal->write == NULL && !may_be_sealed(json));
 }
 
+/* `head`, the base64 of `data`, and `tail`, in one allocation. */
+static struct span base64_between(struct span head, struct span data, struct span tail,
+                                  struct arena *arena)
+{
+    size_t n = head.n + (data.n + 2) / 3 * 4 + tail.n;
+    char *text = arena_alloc(arena, n + 1);
+    memcpy(text, head.p, head.n);
+    (void)EVP_EncodeBlock((unsigned char *)text + head.n, (const unsigned char *)data.p,
+                          (int)data.n);
+    memcpy(text + n - tail.n, tail.p, tail.n);
+    return (struct span){text, n};
+}
+
 struct span seal_value(const struct seal *seal, struct span json, struct span place,
                        struct arena *arena)
 {
     if (seal_leaves(seal, json) || omitted_is_result(json)) /* SQL must recognize that marker */
         return json;
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
     if (seal->write == NULL) {
         /* Something from outside that has our form is no sealed value of ours: it is kept as a
          * text, or nobody could read what is around it. */
         const struct json_value *v = NULL;
         struct json_error error;
         struct json_limits limits = {.any_number = true};
-        if (!json_parse(json, &limits, arena, &v, &error) || span_is_null(seal_key_of(v)))
+        if (!json_parse(json, &limits, scratch, &v, &error) || span_is_null(seal_key_of(v)))
             return json;
         text_add_char(&t, '"');
         text_add_json(&t, json);
@@ -233,14 +253,15 @@ struct span seal_value(const struct seal *seal, struct span json, struct span pl
         return arena_dup(arena, text_span(&t));
     }
     char mark[MARK_BYTES * 2 + 1];
-    struct span bound = associated(seal->write, place, arena);
+    struct span bound = associated(seal->write, place, scratch);
     mark_of(seal, seal->write, bound, json, mark);
-    text_addf(&t, "{\"$sealed\":\"%s.%s.%s.", version, seal->write->name, mark);
-    text_add_span(&t, to_base64(encrypt(seal, seal->write, bound, json, arena), arena));
+    const char *head =
+        arena_printf(scratch, "{\"$sealed\":\"%s.%s.%s.", version, seal->write->name, mark);
     text_add_str(&t, "\",\"place\":\"");
     text_add_json(&t, place);
     text_add_str(&t, "\"}");
-    return arena_dup(arena, text_span(&t));
+    return base64_between(span_of(head), encrypt(seal, seal->write, bound, json, scratch),
+                          text_span(&t), arena);
 }
 
 static enum seal_result refuse(struct arena *arena, struct span place, const char *what,
@@ -269,7 +290,7 @@ static enum seal_result open_form(const struct seal *seal, const struct sealed *
         return SEAL_NO_KEY;
     }
     struct span bound = associated(key, place, arena);
-    if (!from_base64(s->data, arena, &data) || !decrypt(seal, key, bound, data, arena, &plain))
+    if (!from_base64(s->data, arena, &data) || !decrypt(seal, key, bound, data, &plain))
         return refuse(arena, place, "cannot be decrypted with this key", ret_why);
     char mark[MARK_BYTES * 2 + 1];
     mark_of(seal, key, bound, plain, mark);
@@ -279,18 +300,28 @@ static enum seal_result open_form(const struct seal *seal, const struct sealed *
     return SEAL_OPENED;
 }
 
+enum seal_result seal_open_parsed(const struct seal *seal, const struct json_value *v,
+                                  struct span place, struct arena *arena, struct span *ret,
+                                  struct span *ret_why)
+{
+    struct sealed s;
+    CHECK(read_form(v, &s));
+    return open_form(seal, &s, place, arena, ret, ret_why);
+}
+
 enum seal_result seal_open(const struct seal *seal, struct span json, struct span place,
                            struct arena *arena, struct span *ret, struct span *ret_why)
 {
     const struct json_value *v = NULL;
     struct json_error error;
     struct json_limits limits = {.any_number = true};
-    struct sealed s;
-    if (seal_has_none(json) || !json_parse(json, &limits, arena, &v, &error) || !read_form(v, &s)) {
+    struct arena *scratch CLEANUP(arena_drop) = seal_has_none(json) ? NULL : arena_new();
+    if (scratch == NULL || !json_parse(json, &limits, scratch, &v, &error) ||
+        span_is_null(seal_key_of(v))) {
         *ret = json;
         return SEAL_OPENED;
     }
-    return open_form(seal, &s, place, arena, ret, ret_why);
+    return seal_open_parsed(seal, v, place, arena, ret, ret_why);
 }
 
 /* ---- places ---- */

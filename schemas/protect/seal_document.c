@@ -1,7 +1,8 @@
 /* seal_document: documents of the database that hold values with a place each: which member is
  * which, and whose. */
 #include "base/text.h"
-#include "schemas/protect/seal.h"
+#include "schemas/codec/json_large.h"
+#include "schemas/protect/seal_int.h"
 #include "schemas/protect/seal_text.h"
 
 struct walk {
@@ -97,13 +98,27 @@ static struct json_node *parsed(const struct walk *w, struct span json)
     return json_parse(json, &limits, w->arena, &v, &error) ? copy(w, v) : json_new_null(w->b);
 }
 
+/* As parsed(), but frees `source`, which holds `json`, before it writes the compact text. At most
+ * two copies of the value exist at a time, and no tree of it remains. */
+static struct json_node *compacted(const struct walk *w, struct span json, struct arena **source)
+{
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    const struct json_value *v = NULL;
+    struct json_error error;
+    struct json_limits limits = {.any_number = true};
+    bool valid = json_parse(json, &limits, scratch, &v, &error);
+    arena_drop(source);
+    return valid ? json_new_raw_borrowed(w->b, json_write(v, w->arena)) : json_new_null(w->b);
+}
+
 static struct json_node *opened(struct walk *w, const struct json_value *v, struct span place)
 {
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
     struct span plain, why;
-    enum seal_result result =
-        seal_open(w->seal, json_write(v, w->arena), place, w->arena, &plain, &why);
+    enum seal_result result = seal_open_parsed(w->seal, v, place, scratch, &plain, &why);
     if (result == SEAL_OPENED)
-        return parsed(w, plain);
+        return compacted(w, plain, &scratch);
+    why = arena_dup(w->arena, why);
     if (w->act == SEAL_ACT_SHOW)
         return json_new_text(
             w->b, span_of(result == SEAL_NO_KEY
@@ -232,25 +247,29 @@ enum seal_result seal_document(const struct seal *seal, enum seal_act act, struc
                                const struct seal_scope *scope, struct arena *arena,
                                struct span *ret, struct span *ret_why)
 {
-    struct walk w = {.seal = seal, .act = act, .arena = arena, .result = SEAL_OPENED};
     const struct json_value *v = NULL;
     struct json_error error;
     struct json_limits limits = {.any_number = true};
     if (act == SEAL_ACT_SHOW)
         json = seal_open_texts(seal, json, SEAL_TEXT_SHOW, arena).text;
-    if (nothing_to_do(act, seal, json) || !json_parse(json, &limits, arena, &v, &error)) {
+    struct arena *scratch CLEANUP(arena_drop) = nothing_to_do(act, seal, json) ? NULL : arena_new();
+    if (scratch == NULL || !json_parse(json, &limits, scratch, &v, &error)) {
         *ret = json;
         return SEAL_OPENED;
     }
-    w.b = json_builder_new(arena);
+    struct walk w = {.seal = seal, .act = act, .arena = scratch, .result = SEAL_OPENED};
+    w.b = json_builder_new(scratch);
     bool whole = !span_is_null(seal_key_of(v));
     struct json_node *root = whole                  ? value_node(&w, v, run_place(&w, scope, "event"))
                              : act == SEAL_ACT_SEAL ? evidence_node(&w, scope, v)
                                                     : walk(&w, scope, v);
     if (w.result != SEAL_OPENED) {
-        *ret_why = w.why;
+        *ret_why = arena_dup(arena, w.why);
         return w.result;
     }
-    *ret = json_build(w.b, root);
+    struct text out CLEANUP(text_free) = TEXT_EMPTY;
+    json_build_into(root, &out);
+    arena_drop(&scratch); /* before the next copy is made */
+    *ret = arena_dup(arena, text_span(&out));
     return SEAL_OPENED;
 }
