@@ -270,7 +270,7 @@ static void note_execution(struct db *db, const struct db_call *call, const PGre
         db->execution_us += (int64_t)be64toh(us);
 }
 
-enum { BYTES_PER_TIMEOUT = 4 << 20 };
+enum { BYTES_PER_TIMEOUT = 4 << 20, KEEP_ENCODED_BYTES = 1 << 20 };
 
 static enum outcome exchange(struct db *db, const struct db_statement *s, struct arena *arena,
                              void *ret_rows, size_t *ret_n)
@@ -282,7 +282,10 @@ static enum outcome exchange(struct db *db, const struct db_statement *s, struct
                            : clock_deadline_us(periods * db->options.call_timeout_ms * CLOCK_MS);
     db->standby_wait_cancelled = false;
     PGresult *result CLEANUP(db_result_clear) = NULL;
-    if (!send_call(db, s)) {
+    bool sent = send_call(db, s);
+    if (db->encoded.bytes.n > KEEP_ENCODED_BYTES) /* libpq has its own copy now */
+        text_free(&db->encoded.bytes);
+    if (!sent) {
         enum outcome o = db_fail(db, is_read ? OUTCOME_DB_DOWN : OUTCOME_DB_UNKNOWN, "%s",
                                  PQerrorMessage(db->conn));
         db_close(db);

@@ -250,8 +250,8 @@ static void judge_report(struct invocation *in, struct span verb, struct span bo
     } else if (not_sent) {
         judge_not_sent(d, worker_reply_delay_ms(value));
     } else if (span_eq_text(verb, "accepted")) {
-        d->remote_id =
-            judge_bounded_id(json_text(json_get(value, "remote_id")), &d->evidence, d->arena);
+        struct span id = json_text(json_get(value, "remote_id"));
+        d->remote_id = arena_dup(d->arena, judge_bounded_id(id, &d->evidence, d->arena));
         judge_accepted(d, worker_reply_delay_ms(value));
     } else {
         struct span exception = json_text(json_get(value, "detail"));
@@ -273,16 +273,17 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     suspects_clear(&suspects, suspect_id(in->d));
     in->d->receipt = worker_take_receipt(call);
     transit_set(&in->d->transit, body.n);
+    struct arena *tree = arena_new(); /* several times the result's size, so it is freed first */
     if (body.n > (size_t)in->d->declared->max_response_bytes ||
         span_eq_text(body, OMITTED_RESULT)) {
         in->d->oversized = span_eq_text(verb, "succeeded");
         judge_fault(in, "too_large", "the result exceeds the tool's max_response_bytes", true);
-    } else if (!json_parse(worker_reply_storable(body, in->d->arena), NULL, in->d->arena, &value,
-                           &error)) {
+    } else if (!json_parse(worker_reply_storable(body, in->d->arena), NULL, tree, &value, &error)) {
         judge_fault(in, "invalid_result", error.reason, true);
     } else {
         judge_report(in, verb, body, value);
     }
+    arena_free(tree);
     finish(in);
 }
 

@@ -478,6 +478,7 @@ void *settle_thread(void *argument)
             aside_worked(&s.aside);
         }
         n += settle_aside(&s);
+        arena_reset(s.call); // the next call may be far off, and this one may have been large
         if (n == 0 && queue_is_closed(s.outbox->to_settle)) {
             if (s.aside.n == 0) {
                 break;

@@ -468,6 +468,7 @@ static void claim_round(struct acquire *a)
             size_t room = capacity_begin_offer(c);
             int64_t own_us = room > 0 ? claim(a, g, room, !wanted && a->claim_us != 0, &round) : 0;
             capacity_end_offer(c);
+            arena_reset(a->arena); /* the sessions have their own copies of the contexts */
             pause_us = own_us < pause_us ? own_us : pause_us;
         }
         g = g->next != NULL ? g->next : newest;
@@ -523,6 +524,7 @@ static void look(struct acquire *a, struct hint *hints)
         nudged |= room < n;
         acquire_named(a, hints, room < n ? room : n);
         capacity_end_offer(p->capacity);
+        arena_reset(a->arena); /* the sessions have their own copies of the contexts */
     }
     if (nudged)
         a->claim_us = 0;
