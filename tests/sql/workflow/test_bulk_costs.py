@@ -48,6 +48,16 @@ def test_a_label_reads_only_its_runs(db, action):
 
 
 @pytest.mark.cost
+def test_a_page_of_a_cancellation_costs_the_same_for_each_run(db):
+    declare(db)
+    costs = []
+    for count in 50, 500:
+        add(db, "cancel", f"{count}-", count, {"size": str(count)})
+        costs.append(buffers(db, lambda count=count: page(db, "cancel", label=[f"size={count}"], limit=count)) / count)
+    assert costs[1] < 1.6 * costs[0], costs
+
+
+@pytest.mark.cost
 def test_a_common_label_reads_only_the_failed_runs(db):
     declare(db)
     add(db, "retry", "failed", 5, {"env": "prod"})

@@ -88,22 +88,23 @@ DECLARE
     v_position bigint := @schema@.key_position(p_id);
     v_from     record := @schema@.page_request(CASE WHEN p_query ? 'dry_run' THEN p_query - 'cursor' ELSE p_query END, 'infinity');
     v_from_n   bigint := @schema@.key_position(v_from.uuid);
+    v_queued   jsonb; -- its keys are the runs that wait for a key, or have a descendant that does
 BEGIN
-    RETURN QUERY
     WITH RECURSIVE family(root, id) AS (
         SELECT u.id, u.id FROM unnest(p_ids) AS u(id)
         UNION
         SELECT m.root, c.run_id FROM family m,
-               LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.parent_run_id = m.id OFFSET 0) c),
-    queued(id) AS (
-        SELECT m.root FROM family m
-         WHERE (SELECT k.state = 'waiting' FROM @schema@.keyed_runs k WHERE k.run_id = m.id)
-            OR (SELECT f.state = 'waiting' FROM @schema@.flow_runs f WHERE f.run_id = m.id))
+               LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.parent_run_id = m.id OFFSET 0) c)
+    SELECT jsonb_object_agg(m.root, true) INTO v_queued FROM family m
+     WHERE (SELECT k.state = 'waiting' FROM @schema@.keyed_runs k WHERE k.run_id = m.id)
+        OR (SELECT f.state = 'waiting' FROM @schema@.flow_runs f WHERE f.run_id = m.id);
+    RETURN QUERY
     SELECT x.at, u.id FROM unnest(p_ids) AS u(id),
            LATERAL (SELECT a.created_at, coalesce((SELECT k.position FROM @schema@.flow_runs k WHERE k.run_id = a.first_run_id),
                                                   (SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = a.first_run_id), 0)
                       FROM @schema@.agent_runs a WHERE a.run_id = u.id OFFSET 0) r(at, n),
-           LATERAL (SELECT CASE WHEN u.id IN (SELECT q.id FROM queued q) AND (r.at + v_early, r.n, u.id) < (v_from.at, v_from_n, v_from.uuid)
+           LATERAL (SELECT CASE WHEN v_queued ? u.id::text
+                                     AND (r.at + v_early, r.n, u.id) < (v_from.at, v_from_n, v_from.uuid)
                                 THEN r.at + v_early ELSE r.at END) x(at)
      WHERE (x.at, r.n, u.id) < (p_at, v_position, p_id) ORDER BY x.at DESC, r.n DESC, u.id DESC LIMIT p_limit;
 END $$;
