@@ -125,7 +125,7 @@ WORKLOADS = {"sequence": Side.sequence, "latency": Side.latency, "throughput": S
 
 def plugin_settings() -> dict[str, str]:
     options = {"kind": "plugin", "library": str(systems.PROGRAMS / "libeffects_plugin.so")}
-    names = "posts3", "steps0", "steps1", f"steps{SEQUENCE}"
+    names = "posts3", "steps0", "steps1", f"steps{SEQUENCE}", f"steps{10 * SEQUENCE}"
     return {f"handler.{name}.{option}": value for name in names for option, value in options.items()}
 
 

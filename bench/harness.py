@@ -233,13 +233,13 @@ class Incidents:
         return incidents.measure(HOLDFAST, options.workloads)
 
 
-class LongRun:
-    """Time per step at the start of a 1,000-step run with 10 kB results, against the time at its end."""
+class Breadth:
+    """CPU, buffers, WAL and memory of each feature and interface, at a usual size and at ten times that."""
 
     @staticmethod
-    def measure(repetitions):
-        import long_run
-        return long_run.measure(HOLDFAST, repetitions)
+    def measure_with(options):
+        import breadth
+        return breadth.measure(options)
 
 
 class Conversation:
@@ -369,7 +369,7 @@ class Zones:
 
 
 BENCHES = {"end-to-end": EndToEnd, "zones": Zones, "cost": Cost, "latency": Latency, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
-           "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
+           "breadth": Breadth, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
            "chat": Chat, "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation,
            "large-values": LargeValues, "recovery": Recovery, "incidents": Incidents, "neighbours": Neighbours}
 
@@ -429,7 +429,7 @@ def main():
     parser.add_argument("--binary", metavar="PATH", default=HOLDFAST, help="the holdfast program (default: that of the bench build)")
     group = parser.add_argument_group("peers, scale, capacity, effects, cost and latency")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
-                       "tool-calls: http, https; capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput, http; "
+                       "breadth: the rows of its table; tool-calls: http, https; capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput, http; "
                        "neighbours: ready, leases, all, rebalance and others; "
                        "latency: noop20, call20, noop100, call100, call300, sequence, backlog; "
                        "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, fleet (default: all)")

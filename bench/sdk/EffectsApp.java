@@ -11,7 +11,7 @@ public final class EffectsApp {
         var app = new App();
         var effect = Tool.of("effect", Void.class, Void.class);
         app.tool(effect, (op, none) -> null);
-        for (int count : new int[] {0, 1, 3, 51}) {
+        for (int count : new int[] {0, 1, 3, 51, 510}) {
             app.task(Task.of("calls" + count, Void.class, Void.class), (ctx, none) -> {
                 for (int n = 0; n < count; n++) {
                     ctx.call("c" + n, effect, null);

@@ -23,7 +23,7 @@ def register(kind: str, count: int) -> None:
     app.task(task)
 
 
-for length in (0, 1, 3, 51):
+for length in (0, 1, 3, 51, 510):
     register("calls", length)
     register("steps", length)
 

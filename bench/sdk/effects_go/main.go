@@ -13,7 +13,7 @@ type none = struct{}
 func main() {
 	app := holdfast.NewApp()
 	effect := holdfast.NewTool(app, "effect", func(context.Context, *holdfast.Operation, none) (any, error) { return nil, nil })
-	for _, length := range []int{0, 1, 3, 51} {
+	for _, length := range []int{0, 1, 3, 51, 510} {
 		holdfast.NewTask(app, fmt.Sprint("calls", length), func(ctx *holdfast.Context, _ none) (_ any, err error) {
 			for n := 0; n < length && err == nil; n++ {
 				_, err = holdfast.Call(ctx, fmt.Sprint("c", n), effect, none{})
