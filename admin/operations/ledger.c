@@ -4,7 +4,7 @@
 #include "admin/operations/export_file_int.h"
 #include "base/clock.h"
 
-enum { SEARCH_MS = 2000, EXPORT_PAGE = 1000 };
+enum { SEARCH_MS = 1000, EXPORT_PAGE = 1000 };
 
 static const char *const columns[] = {"attempted_at", "tenant_id",   "task_id",     "labels",
                                       "step_id",      "tool_name",   "status",      "undone",

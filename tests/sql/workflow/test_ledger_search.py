@@ -98,3 +98,38 @@ def test_a_search_costs_the_same_after_ten_times_the_history(db):
     add_history(db, 1001, 10000)
     for name, after in costs().items():
         assert after < 1.6 * before[name], (name, before[name], after)
+
+
+def add_later_evidence(db, count):
+    """Adds evidence that starts no attempt, as a burst of responses does."""
+    db.sql(
+        """INSERT INTO @schema@.operation_evidence (evidence_id, at, operation_id, attempt, kind, detail)
+           OVERRIDING SYSTEM VALUE
+           SELECT e.evidence_id + n, e.at, e.operation_id, e.attempt, e.kind, e.detail
+           FROM (SELECT * FROM @schema@.operation_evidence ORDER BY evidence_id DESC LIMIT 1) e,
+                generate_series(1, %s) n""",
+        count,
+    )
+
+
+@pytest.mark.cost
+@pytest.mark.parametrize("query", [{}, {"tool": "pay"}])
+def test_calls_beyond_a_full_page_are_not_read(db, query):
+    def cost():
+        db.sql("ANALYZE")
+        assert len(call(db, "admin_ledger", **query)["items"]) == 50
+        return buffers(db, lambda: call(db, "admin_ledger", **query))
+
+    add_history(db, 1, 100)
+    add_later_evidence(db, 1500)
+    before = cost()
+    add_history(db, 101, 3000)
+    assert cost() < 1.6 * before
+
+
+@pytest.mark.cost
+@pytest.mark.parametrize("query", [{}, {"tool": "pay"}, {"status": "succeeded"}])
+def test_a_page_ends_after_a_bounded_slice(db, query):
+    add_history(db, 1, 3)
+    add_later_evidence(db, 15000)
+    assert [len(items) for items in pages(db, **query)] == [0, 3]

@@ -47,21 +47,18 @@ BEGIN
     o_end := @schema@.evidence_id_at(o_until + interval '1 minute');
 END $$;
 
--- ledger_by_time: returns the next candidates from the evidence before the ID p_before.
+-- ledger_by_time: returns the next candidates from the evidence before the ID p_before. It reads no other table,
+-- because the first few candidates may already fill the page.
 CREATE OR REPLACE FUNCTION @schema@.ledger_by_time(p_query jsonb, p_before bigint, p_limit integer)
 RETURNS TABLE (next_cursor text, operation_id text, evidence_id bigint)
 LANGUAGE plpgsql STABLE SET enable_sort = off AS $$
 DECLARE
     v_period record := @schema@.ledger_period(p_query);
     v_prefix text := coalesce((p_query ->> 'tenant') || '/', '');
-    v_tool   text := p_query ->> 'tool';
 BEGIN
     RETURN QUERY
     SELECT '0_' || e.evidence_id,
-           CASE WHEN @schema@.starts_attempt(e.kind) AND starts_with(e.operation_id, v_prefix)
-                THEN (SELECT op.operation_id FROM @schema@.tool_operations op
-                      WHERE op.operation_id = e.operation_id
-                        AND op.tool_name || '' = coalesce(v_tool, op.tool_name)) END,
+           CASE WHEN @schema@.starts_attempt(e.kind) AND starts_with(e.operation_id, v_prefix) THEN e.operation_id END,
            e.evidence_id
     FROM @schema@.operation_evidence e
     WHERE e.evidence_id >= v_period.o_first AND e.evidence_id < least(p_before, v_period.o_end)
@@ -196,10 +193,12 @@ DECLARE
     v_report jsonb;
 BEGIN
     SELECT * INTO o FROM @schema@.tool_operations op WHERE op.operation_id = p_operation_id;
+    IF NOT FOUND OR o.tool_name <> p_query ->> 'tool' OR o.attempts = 0 OR starts_with(o.tool_name, 'holdfast.') THEN
+        RETURN NULL;
+    END IF;
     SELECT e.evidence_id, e.at INTO v_first FROM @schema@.operation_evidence e
     WHERE e.operation_id = p_operation_id AND @schema@.starts_attempt(e.kind) ORDER BY e.evidence_id + 0 LIMIT 1;
-    IF NOT FOUND OR v_first.evidence_id <> p_evidence_id OR NOT @schema@.first_sent_within(v_first.at, p_query)
-       OR o.attempts = 0 OR starts_with(o.tool_name, 'holdfast.') THEN
+    IF NOT FOUND OR v_first.evidence_id <> p_evidence_id OR NOT @schema@.first_sent_within(v_first.at, p_query) THEN
         RETURN NULL;
     ELSIF @schema@.replacement_of(o) IS NOT NULL THEN
         SELECT * INTO o FROM @schema@.tool_operations op WHERE op.operation_id = (SELECT @schema@.replacement_of(o));
