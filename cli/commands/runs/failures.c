@@ -18,7 +18,7 @@ static const struct section {
     {"runs", "retrying", "Runs that are being retried", "bulk retry --group ID tries them now"},
 };
 
-void print_error(FILE *out, const struct json_value *error)
+void print_run_error(FILE *out, const struct json_value *error)
 {
     if (!json_is(error, JSON_OBJECT)) {
         (void)fputs("(not recorded, or hidden from this login)", out);
@@ -51,7 +51,7 @@ void print_new_errors(void *opaque, const struct json_value *failing, struct spa
                 continue;
             text_add_span(printed, id);
             (void)fprintf(stderr, "holdfast: %s (%s): ", subject_of(it.value), s->state);
-            print_error(stderr, json_get(it.value, "error"));
+            print_run_error(stderr, json_get(it.value, "error"));
             (void)fputc('\n', stderr);
         }
 }
@@ -73,7 +73,7 @@ static void print_section(const struct section *s, const struct json_value *fail
         if (of_calls)
             printf("%5lld  ", field_integer(g, "undos"));
         printf("%.19s  %-16s  ", field_text(g, "first_at"), subject_of(g));
-        print_error(stdout, json_get(g, "error"));
+        print_run_error(stdout, json_get(g, "error"));
         putchar('\n');
         for (struct json_iter at = json_iter(json_get(g, "places")); json_next(&at);) {
             printf("%27sfailed attempts on ", "");
@@ -113,7 +113,7 @@ static void print_groups(const struct admin_reply *r)
         printf("%s  %6lld  %11lld  %.19s  %.19s  %-16s  ", field_text(g, "group"),
                field_integer(g, "count"), field_integer(g, "not_retried"),
                field_text(g, "first_at"), field_text(g, "last_at"), field_text(g, "handler"));
-        print_error(stdout, json_get(g, "error"));
+        print_run_error(stdout, json_get(g, "error"));
         if (field_integer(g, "rolled_back") > 0)
             printf("  (%lld with a rollback)", field_integer(g, "rolled_back"));
         putchar('\n');

@@ -7,7 +7,7 @@
 #include "schemas/codec/json.h"
 
 // Prints {"reason", "step", "message"} without a line break.
-void print_error(FILE *out, const struct json_value *error);
+void print_run_error(FILE *out, const struct json_value *error);
 
 // An on_item of admin_wait(), which prints each group once. `opaque` is a struct text, in which it
 // keeps the groups that it has printed.

@@ -80,7 +80,7 @@ static void print_run(const struct invocation *inv, const struct json_value *run
     print_field("  warning: ", run, "warning");
     if (json_is(json_get(run, "error"), JSON_OBJECT)) {
         (void)fputs("  ", stdout);
-        print_error(stdout, json_get(run, "error"));
+        print_run_error(stdout, json_get(run, "error"));
     }
     putchar('\n');
 }
