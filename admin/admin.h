@@ -103,8 +103,10 @@ const char *admin_submit_check(const struct config *cfg, const char *dedup, stru
 // Whether `id` names a run: it is a UUID, unless only a task of the tenant has that UUID as its ID.
 // False: the lookup failed and a->failure is set.
 MUST_CHECK bool admin_is_run(struct admin *a, struct span tenant, const char *id, bool *ret);
-// Items: the last `limit` (at least 1) dead letters that match search and since.
-struct admin_reply admin_dlq_list(struct admin *a, const struct json_value *filter, size_t limit);
+// Items: the last `limit` (at least 1) dead letters that match search and since. `with_times`
+// adds replayed_at and dismissed_at from PostgreSQL; if that fails, the reply's note has the error.
+struct admin_reply admin_dlq_list(struct admin *a, const struct json_value *filter, size_t limit,
+                                  bool with_times);
 
 // Items: unknown operations (note: the pending compensation), then failed compensations.
 // With `running`, only the running calls.

@@ -6,6 +6,8 @@
 #include "base/clock.h"
 #include "schemas/messages/dead_letter.h"
 
+enum { TIMES_BATCH = 1000 };
+
 struct letters {
     struct json_builder *b;
     struct json_node **lines; // a ring of the last `limit` lines
@@ -43,13 +45,53 @@ static void keep(void *opaque, const struct stored_letter *letter)
     letters->lines[letters->n++ % letters->limit] = line;
 }
 
-struct admin_reply admin_dlq_list(struct admin *a, const struct json_value *filter, size_t limit)
+static bool add_batch_times(struct admin *a, struct json_builder *b, struct json_node **lines,
+                            size_t n)
+{
+    const char *ids[TIMES_BATCH];
+    struct json_node *written = json_new_object(b);
+    for (size_t i = 0; i < n; i++) {
+        const struct json_value *line = json_seal(b, lines[i]);
+        ids[i] = value_text(line, "id").p;
+        json_put_text(b, written, ids[i], value_text(line, "at"));
+    }
+    const struct json_value *query = json_seal(b, written);
+    struct admin_reply replays = admin_query(a, &query_replays, query);
+    struct admin_reply dismissals = replays.error == NULL ? admin_dismissals(a, query) : replays;
+    if (dismissals.error != NULL)
+        return false;
+    for (size_t i = 0; i < n; i++) {
+        json_put_text(b, lines[i], "replayed_at", value_text(replays.value, ids[i]));
+        json_put_text(b, lines[i], "dismissed_at", value_text(dismissals.value, ids[i]));
+    }
+    return true;
+}
+
+// False: a->failure is set, and some or all lines lack the times.
+static bool add_action_times(struct admin *a, const struct letters *letters)
+{
+    size_t n = letters->n < letters->limit ? letters->n : letters->limit;
+    for (size_t i = 0; i < n; i += TIMES_BATCH) {
+        size_t batch = n - i < TIMES_BATCH ? n - i : TIMES_BATCH;
+        if (!add_batch_times(a, letters->b, letters->lines + i, batch))
+            return false;
+    }
+    return true;
+}
+
+struct admin_reply admin_dlq_list(struct admin *a, const struct json_value *filter, size_t limit,
+                                  bool with_times)
 {
     struct letters letters = {.b = json_builder_new(a->arena), .limit = limit};
     letters.lines = arena_array(a->arena, limit, sizeof(struct json_node *));
     if (!admin_resolve_times(a, &filter) || !letters_list(a, filter, keep, &letters))
         return a->failure;
+    // The list itself needs only Kafka, and must work while the database is down.
+    bool times_failed = with_times && !add_action_times(a, &letters);
     for (size_t i = letters.n < limit ? 0 : letters.n - limit; i < letters.n; i++)
         admin_emit(a, letters.b, letters.lines[i % limit], SPAN_NULL);
-    return admin_total(a, letters.n);
+    struct admin_reply reply = admin_total(a, letters.n);
+    if (times_failed)
+        reply.note = span_of(a->failure.error);
+    return reply;
 }

@@ -107,7 +107,7 @@ static const struct json_value *selected_ids(struct invocation *inv, struct admi
     all.times = json_new_object(all.b);
     a->on_item = select_letter;
     a->opaque = &all;
-    struct admin_reply listed = admin_dlq_list(a, filter, (size_t)limit);
+    struct admin_reply listed = admin_dlq_list(a, filter, (size_t)limit, false);
     a->on_item = NULL;
     a->opaque = NULL;
     const struct json_value *times = json_seal(all.b, all.times);

@@ -21,6 +21,10 @@ static void print_letter(void *opaque, const struct json_value *v, struct span n
     text_add_json(&t, json_text(json_get(v, "detail")));
     if (field_integer(v, "rejected_replays") > 0)
         text_addf(&t, " (rejected replays: %lld)", field_integer(v, "rejected_replays"));
+    if (json_is(json_get(v, "replayed_at"), JSON_STRING))
+        text_addf(&t, " (replayed)");
+    if (json_is(json_get(v, "dismissed_at"), JSON_STRING))
+        text_addf(&t, " (dismissed)");
     printf("%s (%lld bytes)\n", t.p, field_integer(v, "bytes"));
 }
 
@@ -35,9 +39,14 @@ int command_dlq_list(struct invocation *inv)
     const struct json_value *filter = filter_read(inv, &a);
     if (filter == NULL)
         return EXIT_CANNOT_RUN;
-    struct admin_reply reply = admin_dlq_list(&a, filter, (size_t)limit);
+    struct text ignored CLEANUP(text_free) = TEXT_EMPTY;
+    bool has_database = config_has(a.cfg, CONFIG_NEEDS_POSTGRES, &ignored);
+    struct admin_reply reply = admin_dlq_list(&a, filter, (size_t)limit, has_database);
     if (reply.error != NULL)
         return session_finish(inv, reply, NULL);
+    if (reply.note.n > 0)
+        say_error(NULL, "warning: replayed and dismissed dead letters are not marked: %s",
+                  reply.note.p);
     long long n = field_integer(reply.value, "total");
     if (!invocation_flag(inv, "json") || n > limit)
         fprintf(stderr, "%lld dead letter%s, %lld shown\n", n, n == 1 ? "" : "s",

@@ -20,6 +20,7 @@ def entry(stack, key, rejected_replays):
     wait_until(listed, 60, f"{key} has {rejected_replays} rejected replays")
     [letter], [line] = listed(), stack.lines("dlq", "list", "--search", key)
     assert (line["id"], line["rejected_replays"]) == (letter["id"], rejected_replays)
+    assert (line["replayed_at"], line["dismissed_at"]) == (letter["replayed_at"], letter["dismissed_at"])
     return letter
 
 
@@ -40,6 +41,14 @@ def test_a_rejected_replay_replaces_its_entry(stack):
     stack.call("replayDeadLetter", first, {"record": record | {"handler": "job"}}, expect=(201, 202))
     stack.await_run("misspelled", "succeeded")
     assert entry(stack, "misspelled", 2)["replayed_at"]
+    listing = ("dlq", "list", "--search", "misspelled")
+    assert "(replayed) (" in stack.cli(*listing).stdout and "(dismissed)" not in stack.cli(*listing).stdout
+    stack.cli("dlq", "dismiss", newest["id"], "-r", "test")
+    assert entry(stack, "misspelled", 2)["dismissed_at"] and "(dismissed)" in stack.cli(*listing).stdout
+
+    absent_database = psycopg.conninfo.make_conninfo(stack.dsn, dbname="absent")
+    unmarked = stack.cli(*listing, "--set", f"postgres.dsn={absent_database}")
+    assert newest["id"] in unmarked.stdout and "(replayed)" not in unmarked.stdout and "not marked" in unmarked.stderr
 
 
 @pytest.mark.full
