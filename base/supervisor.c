@@ -153,6 +153,9 @@ static void read_output(struct supervised *c)
         pending.p[pending.n - 1] != '\n')
         text_add_char(&c->output.buffer, '\n');
     pass_output(c);
+    /* The next read may be far off, and the receiver of a large line has made its own copy. */
+    if (!c->paused && c->output.consumed > 1 << 20 && line_stream_pending(&c->output).n == 0)
+        line_stream_free(&c->output);
 }
 
 void supervised_pause(struct supervised *c, bool paused)

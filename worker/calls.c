@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/transit.h"
 #include "worker/worker_int.h"
 
 /* Such invocations let the pod lease a few runs ahead, which hides the round trip to PostgreSQL. */
@@ -35,10 +36,37 @@ void calls_write(struct worker_process *p, uint64_t id, const char *verb, struct
     p->input_total += p->os.input.n - before;
 }
 
+static bool can_send(const struct worker_call *call)
+{
+    return call->process != NULL && call->id != 0 && !call->process->peer.evicted;
+}
+
 void worker_send(struct worker_call *call, const char *verb, struct span body)
 {
-    if (call->process != NULL && call->id != 0 && !call->process->peer.evicted)
+    if (can_send(call))
         calls_write(call->process, call->id, verb, body);
+}
+
+void worker_send_and_free(struct worker_call *call, const char *verb, struct text *body)
+{
+    if (body->n < VALUE_LARGE_BYTES || !can_send(call)) {
+        worker_send(call, verb, text_span(body));
+        text_free(body);
+        return;
+    }
+    /* Writes the line without its body, and moves all that precedes the body in front of it. */
+    struct worker_process *p = call->process;
+    calls_write(p, call->id, verb, SPAN_LIT(""));
+    size_t before = p->os.input.n - 1; /* without the newline */
+    (void)!text_reserve(body, before);
+    memmove(body->p + before, body->p, body->n);
+    memcpy(body->p, p->os.input.p, before);
+    p->input_total += body->n;
+    body->n += before;
+    text_add_char(body, '\n');
+    text_free(&p->os.input);
+    p->os.input = *body;
+    *body = TEXT_EMPTY;
 }
 
 struct place worker_place(const struct worker_call *call, char ret_name[WORKER_BUILD_SIZE])

@@ -6,6 +6,7 @@
 #ifndef HOLDFAST_WORKER_WORKER_H
 #define HOLDFAST_WORKER_WORKER_H
 
+#include "base/text.h"
 #include "base/uuid.h"
 #include "config/config.h"
 
@@ -130,6 +131,8 @@ void workers_abort(struct workers *all, const struct worker_call_ops *ops);
 void worker_submit(struct workers *all, struct worker_call *call);
 /* `body` is JSON without a newline. Does nothing before begin() or after worker_finish(). */
 void worker_send(struct worker_call *call, const char *verb, struct span body);
+/* The same, but may take over the buffer of a large body instead of copying it. Frees `body`. */
+void worker_send_and_free(struct worker_call *call, const char *verb, struct text *body);
 /* The call's process now keeps this many bytes of the run in memory, or none. Beyond
  * pool.max_context_bytes, it is told to forget its oldest runs. */
 void worker_note_kept(struct worker_call *call, struct uuid run_id, size_t bytes);

@@ -202,7 +202,7 @@ static void send_with_ticket(struct step *step, const char *verb, struct text *b
 {
     if (worker_is_connected(&step->call))
         moves_add_ticket(step->session, body);
-    worker_send(&step->call, verb, text_span(body));
+    worker_send_and_free(&step->call, verb, body);
 }
 
 /* Tells the code that its grace period has begun. A remote worker outlives its pod. */
