@@ -74,14 +74,17 @@ static void check_budget(struct findings *all, const char *tool, const struct js
                                    findings_count(all, waiting, "call"))
                     : arena_printf(all->arena, "A budget of tool %s is %s.", tool,
                                    used < (double)limit ? "nearly used" : "used up");
-    const char *cause = arena_printf(
+    // The fullest account need not be that of a held call.
+    const char *held = "A held call does not fit the limit of its own account, which may be an "
+                       "override, or has no valid amount or key.";
+    const char *fullest = arena_printf(
         all->arena, "The fullest account of its %s has used %.16g of %lld%s.",
         text_of(budget, "kind"), used, (long long)limit,
         limit == value_integer(budget, "declared") ? "" : ", which an override has set");
     findings_add(all,
                  (struct finding){
                      waiting > 0 ? SEVERITY_WARNING : SEVERITY_NOTE, "budget", message,
-                     .cause = cause, .tool = tool,
+                     .cause = waiting > 0 ? held : fullest, .tool = tool,
                      .command = waiting > 0
                                     ? "holdfast approval list"
                                     : arena_printf(all->arena, "holdfast status --tool %s", tool),

@@ -12,6 +12,7 @@ const UNDO_STATES = {
   due: { label: "due", tone: "wait", ofCall: "is about to be sent" },
   sent: { label: "sent", tone: "info", ofCall: "was sent, and its outcome is not known yet" },
   done: { label: "done", tone: "good", ofCall: "is done" },
+  gone: { label: "effect gone", tone: "neutral", ofCall: "has not succeeded, but the effect is recorded as gone" },
   refused: { label: "refused", tone: "bad", ofCall: "was refused" },
   unconfirmed: { label: "unconfirmed", tone: "warn", ofCall: "was accepted, but the call succeeded all the same" },
   kept: { label: "given up", tone: "warn", ofCall: "was given up by an operator" },
@@ -29,6 +30,9 @@ const VERDICTS = {
 /** @param {{tool_name: string}} call */
 export const isUndo = ({ tool_name }) => tool_name === UNDO_TOOL;
 
+/** @param {CallState} call */
+export const isUndone = ({ undo_status }) => undo_status === "done" || undo_status === "gone";
+
 /** For a registered undo, the tool that a rollback calls. @param {CallState} call */
 export const toolOf = (call) => (isUndo(call) ? (call.undo_tool ?? "undo") : call.tool_name);
 
@@ -38,7 +42,7 @@ export function callState(call) {
   if (isUndo(call) && undo_status) return UNDO_STATES[undo_status];
   if (status === "prepared" && approval === "pending") return { label: "needs approval", tone: "wait" };
   if (replaced_by) return { label: "corrected", tone: "neutral" };
-  if (undo_status === "done") return { label: "undone", tone: "neutral" };
+  if (isUndone(call)) return { label: "undone", tone: "neutral" };
   const label = running ? "running" : status.replace("_final", "");
   return { label, tone: toneOf(label) };
 }

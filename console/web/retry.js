@@ -40,7 +40,7 @@ function fates({ reused, repeated, resumes, signals }, choice) {
   return [
     previewList("Reuses", [...(resumes ? ["the last checkpoint"] : []), ...counted(reused.filter((one) => !one.operation_id), REUSED_SHOWN, item)]),
     previewList("Executes or sends again", repeated.length ? counted(repeated, REPEATED_SHOWN, item) : [code]),
-    standing.length > 0 && previewList("Stands after the cut", counted(standing, REPEATED_SHOWN, choice)),
+    standing.length > 0 && previewList("Done after the cut; reused if the retry makes the same call", counted(standing, REPEATED_SHOWN, choice)),
     consumed.length > 0 && previewList("Consumed after the cut", consumed.map((name) => choice({ name, kind: "signal" }))),
   ];
 }

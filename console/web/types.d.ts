@@ -270,7 +270,7 @@ interface Evidence {
   detail: { who?: string; why?: string; verb?: string; verdict?: string; effect?: string; evidence?: { status?: number; detail?: string; reading?: string } } | null;
 }
 
-type UndoStatus = "registered" | "not_needed" | "due" | "sent" | "done" | "refused" | "unconfirmed" | "kept";
+type UndoStatus = "registered" | "not_needed" | "due" | "sent" | "done" | "gone" | "refused" | "unconfirmed" | "kept";
 
 interface CallState extends Partial<Record<"undo_tool" | "undo_operation_id" | "replaced_by", string>> {
   tool_name: string;

@@ -36,6 +36,7 @@ const char *undo_status_text(const struct json_value *call)
         {"not_needed", "not needed"},
         {"due", "due, not sent yet"},
         {"sent", "sent, outcome not known yet"},
+        {"gone", "not succeeded, but the effect is recorded as gone"},
         {"refused", "refused; the effect stands"},
         {"unconfirmed", "accepted, but the effect may stand"},
         {"kept", "given up; the effect stands"},

@@ -33,7 +33,7 @@ static void print_rollback_state(const struct json_value *run)
         printf("  (%s)", strcmp(rollback, "ended") == 0       ? "rolled back"
                          : strcmp(rollback, "child") == 0     ? "a child was rolled back"
                          : strcmp(rollback, "recovered") == 0 ? "succeeded after a rollback"
-                                                              : "being rolled back");
+                                                              : "rollback not finished");
 }
 
 // What the cancellation of a child does to its parent.

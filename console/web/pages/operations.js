@@ -1,7 +1,7 @@
 import { action, field, jsonField, radios, toast } from "../actions.js";
 import { Problem, download, get, getExact, path, post, seesPayloads } from "../api.js";
 import { bulkResolveActions } from "../bulk-resolve.js";
-import { callBadge, isUndo, lastVerdict, toolOf, undoText, verdictText } from "../calls.js";
+import { callBadge, isUndo, isUndone, lastVerdict, toolOf, undoText, verdictText } from "../calls.js";
 import {
   badge,
   card,
@@ -178,7 +178,7 @@ function undoNotice(operation) {
   if (isUndo(operation)) return notice(tone, "This is an undo that the task registered. Only a rollback sends it.", undo && ["The undo ", undo, "."]);
   if (compensates) return notice("info", "This call is an undo.", link(operationUrl({ operation_id: compensates }), "Show what it undoes"));
   if (status !== "succeeded") return null;
-  return notice(tone, undo_status === "done" ? "This call was undone." : "This call has not been undone.", undo && ["The undo ", undo, "."]);
+  return notice(tone, isUndone(operation) ? "This call was undone." : "This call has not been undone.", undo && ["The undo ", undo, "."]);
 }
 
 /** @param {OperationDetail} operation */

@@ -18,7 +18,7 @@ const STATUSES = {
 const RUN_ID = /^[0-9a-f-]{36}$/i;
 
 const ROLLBACKS = {
-  in_progress: "being rolled back",
+  in_progress: "rollback not finished",
   ended: "rolled back",
   recovered: "succeeded after a rollback",
   child: "a child was rolled back",

@@ -87,7 +87,7 @@ def test_a_call_and_its_undo_report_each_stage_of_the_undo(db, run, verdict):
     assert searched(db, tool="pay") == [(both[0], "succeeded", verdict == "succeeded")]
 
 
-@pytest.mark.parametrize(("verdict", "status"), [("gone", "done"), ("stands", "kept")])
+@pytest.mark.parametrize(("verdict", "status"), [("gone", "gone"), ("stands", "kept")])
 def test_a_refused_undo_is_listed_by_its_tool_until_an_operator_decides(db, run, verdict, status):
     both = with_undo(db, run)
     end(db, run)

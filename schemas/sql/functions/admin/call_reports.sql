@@ -46,7 +46,8 @@ END $$;
 --   not_needed   the task has succeeded, or the call had no effect
 --   due          it is about to be sent
 --   sent         its outcome is not known yet
---   done         the effect is gone
+--   done         it has succeeded
+--   gone         it has not, but the effect is recorded as gone, by an operator or through another call
 --   refused      it has failed or could not be sent, and waits for an operator
 --   unconfirmed  the service accepted a cancellation, but the call succeeded all the same
 --   kept         an operator has recorded that the effect stands
@@ -64,7 +65,7 @@ BEGIN
         ORDER BY compensation.created_at DESC LIMIT 1;
     END IF;
     v_status := CASE v_state
-        WHEN 'undone' THEN 'done'
+        WHEN 'undone' THEN CASE v_sent.status WHEN 'succeeded' THEN 'done' ELSE 'gone' END
         WHEN 'failed' THEN CASE v_sent.status WHEN 'succeeded' THEN 'unconfirmed' ELSE 'refused' END
         WHEN 'undoing' THEN CASE WHEN v_sent.status IN ('dispatching', 'unknown')
                                       AND v_sent.attempts > v_sent.attempts_not_sent THEN 'sent' ELSE 'due' END

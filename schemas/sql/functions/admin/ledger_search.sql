@@ -221,7 +221,8 @@ BEGIN
                'task_id', v_run.task_id, 'run_id', o.run_id, 'labels', v_run.labels, 'step_id', o.step_id,
                'tool_name', o.tool_name, 'status', o.status, 'running', @schema@.call_is_running(o),
                'may_have_been_sent', o.attempts > o.attempts_not_sent, 'remote_id', o.remote_id,
-               'compensates', o.compensates, 'undone', v_report @> '{"undo_status": "done"}',
+               'compensates', o.compensates,
+               'undone', (v_report ->> 'undo_status' IN ('done', 'gone')) IS TRUE,
                'request', CASE WHEN p_requests THEN @schema@.listed_value(o.request_body) END,
                'result', CASE WHEN p_results THEN @schema@.listed_value(o.result) END)
            || v_report;

@@ -78,7 +78,7 @@ BEGIN
     RETURN coalesce(format(@schema@.unmatched_filter('{}', 'tenant', p_tenant), p_tenant), CASE
         WHEN p_key = '' THEN NULL
         WHEN p_queue IS NULL THEN (
-            SELECT format('no call of tenant %s with this key counts against the budget', p_tenant)
+            SELECT format('no call of tenant %s with this key has used the budget so far', p_tenant)
             WHERE NOT EXISTS (SELECT FROM @schema@.budget_accounts b WHERE b.account = p_key::uuid))
         WHEN NOT EXISTS (SELECT FROM @schema@.flow_runs x
                          WHERE x.key = p_queue AND x.state IN ('forming', 'admitted', 'charged', 'sharing')
