@@ -32,7 +32,8 @@ DECLARE
 BEGIN
     LOOP
         v_ids := ARRAY(SELECT l.run_id
-                         FROM @schema@.labelled_runs(p_query -> 'label', v_since, v_until, 'infinity', NULL, v_slice) l);
+                         FROM @schema@.labelled_runs(p_query -> 'label', v_since, v_until, 'infinity', NULL,
+                                                     v_slice) l);
         IF cardinality(v_ids) < v_slice THEN
             RETURN v_ids;
         END IF;

@@ -57,7 +57,8 @@ DECLARE
 BEGIN
     IF o.id IS NULL THEN
         RETURN 'the declared value ' || CASE p_kind
-            WHEN 'key_concurrency' THEN (SELECT p.key_concurrency FROM @schema@.flow_policies p WHERE p.handler = p_name)
+            WHEN 'key_concurrency'
+                THEN (SELECT p.key_concurrency FROM @schema@.flow_policies p WHERE p.handler = p_name)
             ELSE (SELECT @schema@.stored_budget(a, p_kind = 'key_budget') FROM @schema@.approval_rules a
                   WHERE a.tool_name = p_name) END;
     END IF;
