@@ -192,7 +192,8 @@ def frozen_worker(site):
         await_count(site, 2, "tool_operations WHERE status IN ('prepared', 'dispatching')")
         site.shop.freeze()
         try:
-            wait_until(lambda: alarms(site), PATIENCE, "the silence", every=1)
+            # A service that an earlier incident has stopped can cause another alarm first.
+            wait_until(lambda: "worker_unresponsive" in str(alarms(site)), PATIENCE, "the silence", every=1)
             submit(site, "onboard", 2)
             submit(site, "approve", 1)
             await_count(site, 3, "ready")
