@@ -76,7 +76,7 @@ export class Results {
   /** Of the passes at the end of the topic, keeps the one that remembers most. It also stays a while without waits. */
   private merge(): void {
     const current = this.passes.filter((pass) => pass.atEnd && performance.now() - pass.readAt < IDLE_MS);
-    let kept = current[0];
+    let kept: Pass | undefined = current[0];
     for (const pass of current) if (pass.recent.covers(kept!.recent.floor)) kept = pass;
     for (const pass of current) if (pass !== kept && kept!.recent.covers(pass.cursor)) pass.moveWaits(kept!);
     kept ??= this.passes.find((pass) => pass.caughtUp && performance.now() - pass.readAt < IDLE_MS);
