@@ -24,6 +24,7 @@ begin
                              when new.status = 'running' then 'pending' else '' end, new.status, -- leased as it is created
          -- continue_rollbacks applies a rollback's follow-up without waiting for the poll.
          array(select case f.call[1] when 'continue_rollbacks' then 'followups_apply'
+                                     when 'submit_plain' then 'submit' -- also when enqueue calls it
                                      else replace(f.call[1], 'commit_step', 'commit') end
                from regexp_matches(v_stack, 'function (?:\\w+\\.)?(\\w+)\\(', 'g') as f(call)));
     return null;
