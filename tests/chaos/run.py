@@ -149,6 +149,7 @@ async def play(options, world):
     watchers = [asyncio.ensure_future(watch) for watch in (watch_ourselves(world), world.watch_ends(), world.expire_orphans())]
     world.say(f"seed {options.seed}, commit {options.commit}, {len(nemesis.kinds)} kinds of faults")
 
+    await until(world.knows_workers, "the connected workers do not register their tasks")
     await until(world.relays, "the calm pods do not take the relay's shards")
     world.load.start()   # first records also warm what is cold: the calm rate is taken after them
     watchers.append(asyncio.ensure_future(limits.operate(world)))

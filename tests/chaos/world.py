@@ -308,6 +308,11 @@ class World:
         return (await self.sql(f"select (select count(*) from holdfast.relay_positions where {since}) = shards"
                                " from holdfast.control"))[0][0]
 
+    async def knows_workers(self):
+        """Until then, a task of theirs is refused as a misspelling."""
+        return (await self.sql("select count(*) = 2 from holdfast.registry"
+                               " where kind = 'handler' and name in ('remote', 'reindex')"))[0][0]
+
     async def has_published(self):
         """Each shard, and so runs have ended. From then on a start is an ordinary one."""
         return await self.relays("last_batch > 0")
