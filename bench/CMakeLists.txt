@@ -1,11 +1,6 @@
-# Measuring programs, linked with the rooms as they are released (no stop points).
-add_executable(protected_write protected_write.c)
-target_link_libraries(protected_write PRIVATE room_pool)
-# The remote of tool-calls, and the same calls by libcurl alone.
+# The HTTP tool of effects and breadth.
 add_executable(tool_server tool_server.c)
-add_executable(bare_calls bare_calls.c)
-target_link_libraries(bare_calls PRIVATE curl)
-# The load generator and the handler of peers and scale.
+# The load generator and the handler of peers.
 add_executable(kafka_driver drivers/kafka_driver.c)
 target_link_libraries(kafka_driver PRIVATE lib::rdkafka pthread m)
 add_executable(exec_handler drivers/exec_handler.c)
@@ -14,5 +9,4 @@ set_property(TARGET kafka_driver exec_handler slow_reads APPEND PROPERTY COMPILE
 add_library(effects_plugin MODULE sdk/effects_plugin.c)
 target_include_directories(effects_plugin PRIVATE "${CMAKE_SOURCE_DIR}/sdk/c/include")
 target_link_libraries(effects_plugin PRIVATE holdfast_flags lib::yyjson)
-add_custom_target(bench_programs DEPENDS protected_write tool_server bare_calls kafka_driver exec_handler slow_reads
-                  effects_plugin)
+add_custom_target(bench_programs DEPENDS tool_server kafka_driver exec_handler slow_reads effects_plugin)

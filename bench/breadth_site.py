@@ -17,7 +17,6 @@ from typing import Any
 import effects
 import harness
 import psycopg
-import sdk_steps
 import stack as servers
 import systems
 import usage
@@ -129,7 +128,7 @@ def handlers(language: str, prefix: str) -> dict[str, str]:
     if language == "c":
         return effects.plugin_settings()
     if language == "typescript":
-        sdk_steps.build_typescript()
+        effects.build_typescript()
         sdk = effects.ROOT / "sdk/typescript/dist/index.js"
         return {"worker.app.command": f"exec node {effects.ROOT}/bench/sdk/effects_app.mjs {sdk}"}
     if language == "features":

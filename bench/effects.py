@@ -49,6 +49,10 @@ def python_worker(wrapper: str = "", tree: Path = ROOT) -> str:
     return f"PYTHONPATH={tree}/sdk/python/src exec {wrapper} {sys.executable} -m holdfast {app}"
 
 
+def build_typescript() -> None:
+    subprocess.run(["npm", "run", "build"], cwd=ROOT / "sdk/typescript", check=True, stdout=sys.stderr)
+
+
 def go_worker() -> str:
     binary = ROOT / "build/effects_go"
     subprocess.run(["go", "build", "-buildvcs=false", "-o", binary], cwd=ROOT / "bench/sdk/effects_go", check=True)

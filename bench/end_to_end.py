@@ -19,7 +19,6 @@ from typing import Any
 import effects
 import report
 import restate
-import sdk_steps
 import systems
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
@@ -45,7 +44,7 @@ def isolate() -> None:
     if [name for _, name in socket.if_nameindex()] == ["lo"]:
         return
     restate.install()
-    sdk_steps.build_typescript()
+    effects.build_typescript()
     user = [] if os.geteuid() == 0 else ["--map-current-user", "--keep-caps"]
     inside = ["sh", "-c", 'ip link set lo up && exec "$@"', "sh", sys.executable, *sys.argv]
     os.execvp("unshare", ["unshare", *user, "--net", *inside])

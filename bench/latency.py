@@ -8,6 +8,7 @@ is 2 ms away. There, the median at 100 runs a second is judged against that at 2
 import argparse
 import contextlib
 import statistics
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,7 +19,6 @@ import harness
 import report
 import stack as servers
 import systems
-import zones
 from cost import RELEASE, ROOT, release
 
 ROUND_S = 6
@@ -66,8 +66,12 @@ def slowed_database(stack: Any, layout: Layout) -> Iterator[int]:
         yield stack.pg.port
         return
     port = servers.free_port()
-    with zones.proxy(f"pg={port}:{stack.pg.port}") as proxy:
-        zones.delay(proxy, "pg", layout.round_trip_ms // 2)
+    program = ROOT / "build/front"
+    subprocess.run(["go", "build", "-mod=readonly", "-o", program, "./front"], cwd=ROOT / "tests/chaos", check=True)
+    with systems.process(program, f"pg={port}:{stack.pg.port}") as proxy:
+        assert proxy.stdout and proxy.stdout.readline() == "ready\n"
+        print("pg slow", layout.round_trip_ms // 2, file=proxy.stdin, flush=True)  # in each direction
+        assert proxy.stdout.readline() == "ok\n"
         yield port
 
 

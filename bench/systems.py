@@ -9,14 +9,12 @@ there is a rate, each job's latencies in `start_ms` and `result_ms`. A peer's dr
 import contextlib
 import json
 import os
-import re
 import select
 import shlex
 import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -61,17 +59,6 @@ class System:
     driver: subprocess.Popen[str]
     groups: dict[str, list[int]]
     prefix: str = ""
-    admin_addresses: list[str] = field(default_factory=list)
-
-    def metric(self, pattern: str) -> float:
-        """The sum, over all pods, of the series that match a regular expression."""
-        values = []
-        for address in self.admin_addresses:
-            with urllib.request.urlopen(f"http://{address}/metrics", timeout=30) as response:
-                values += [float(m["n"]) for m in re.finditer(f"^{pattern} (?P<n>.+)", response.read().decode(), re.M)]
-        if not values:
-            raise RuntimeError(f"no metric matches {pattern}")
-        return sum(values)
 
     def number(self, query: str) -> int:
         [(value,)] = self.db.execute(query)
@@ -131,11 +118,9 @@ def isolated(script: str) -> Iterator[subprocess.Popen[str]]:
         yield driver
 
 
-def start_servers(pg_settings: dict[str, str] | None = None, kafka_settings: dict[str, str] | None = None) -> Any:
+def start_servers(pg_settings: dict[str, str] | None = None) -> Any:
     settings = harness.PG_SETTINGS | (pg_settings or {})
-    return servers.Stack(
-        pg={"durable": True, "settings": settings}, kafka={"optimize": True, "settings": kafka_settings}
-    )
+    return servers.Stack(pg={"durable": True, "settings": settings}, kafka={"optimize": True})
 
 
 def warm_up_kafka(load: Callable[[], object], size: float) -> None:
@@ -183,7 +168,7 @@ def holdfast(
                 "Redis": [stack.redis.process.pid],
                 "client": [driver.pid],
             }
-            yield System(db, driver, groups, prefix, addresses)
+            yield System(db, driver, groups, prefix)
 
 
 def install(name: str) -> list[str | Path]:

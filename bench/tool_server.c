@@ -1,4 +1,4 @@
-/* tool_server DELAY_MS: the remote of the bench tool-calls. Answers every POST with a small JSON object, DELAY_MS after it
+/* tool_server DELAY_MS: the HTTP tool of the benchmarks. Answers every POST with a small JSON object, DELAY_MS after it
  * was read whole; keeps connections. Prints {"port"} when it listens and ends with standard input; then its last line is
  * {"requests","most_at_once"}. One thread: what is measured is the client. */
 #define _GNU_SOURCE

@@ -1,4 +1,4 @@
-"""Many turns with 20 kB messages on a real pod. `bench/run conversation` measures their time."""
+"""Many turns with 20 kB messages on a real pod."""
 
 import re
 from collections import Counter

@@ -2,8 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { stepCountIs, tool, ToolLoopAgent } from "ai";
 import { App } from "holdfast-sdk";
-import { durable, respond as answerTurn } from "holdfast-sdk/ai";
-import { chatTask } from "holdfast-sdk/chat";
+import { durable } from "holdfast-sdk/ai";
 import { z } from "zod";
 
 const app = new App();
@@ -34,7 +33,6 @@ const plain = new ToolLoopAgent({
   stopWhen: stepCountIs(10_000),
 });
 const agent = durable(app, "long", plain);
-const plainWrite = app.tool("plain_write", (_op, request) => write(request));
 
 async function converse(chosen, turns) {
   times.length = 0;
@@ -42,28 +40,9 @@ async function converse(chosen, turns) {
   return times;
 }
 
-const loop = app.task("loop", async (ctx, { turns }) => {
-  times.length = 0;
-  const history = [];
-  for (let turn = 0; turn < turns; turn++)
-    history.push(await ctx.step("model", () => answer(turn)), await ctx.call(`call_${turn}`, plainWrite, { turn }));
-  await ctx.step("model", () => answer(turns));
-  return times;
-});
-app.task("parking", { maxConcurrency: 10 }, loop.run);
 app.task("agent", async (ctx, { turns, wait }) => {
   const result = await converse(agent, turns);
   if (wait) await ctx.signal("end");
   return result;
 });
-app.task("framework", (ctx, { turns }) => ctx.step("all", () => converse(plain, turns)));
-
-async function doStream() {
-  const text = ["start", "delta", "end"].map((phase) => ({ type: `text-${phase}`, id: "0" }));
-  text[1].delta = randomBytes(250).toString("hex");
-  const usage = { inputTokens: { total: 1 }, outputTokens: { total: 1 } };
-  return { stream: ReadableStream.from([...text, { type: "finish", finishReason: { unified: "stop" }, usage }]) };
-}
-const brief = durable(app, "brief", new ToolLoopAgent({ model: { ...plain.settings.model, doStream } }));
-chatTask(app, "chat", (_ctx, turn) => answerTurn(brief, turn));
 app.serve();

@@ -1,7 +1,6 @@
-"""Long conversations, for tests and bench/conversation.py. Each turn has a 20 kB answer and a 20 kB tool result.
+"""A long conversation. Each turn has a 20 kB answer and a 20 kB tool result.
 
-The model runs in the process, so that sending it the history is no part of a turn's time. A task returns the
-monotonic time in seconds at which each model request that it executed began.
+The task returns the monotonic time in seconds at which each model request that it executed began.
 """
 
 import os
@@ -11,7 +10,6 @@ from pydantic_ai import Agent, ModelResponse, RequestUsage, TextPart, ToolCallPa
 from pydantic_ai.models.function import FunctionModel
 
 import holdfast
-from holdfast.chat import chat_task
 from holdfast.pydantic_ai import HoldfastDurability
 
 app = holdfast.App()
@@ -37,24 +35,6 @@ async def write(turn: int) -> str:
     return message("result", turn)
 
 
-@app.tool
-async def plain_write(op, turn):
-    return await write(turn)
-
-
-@app.task
-async def loop(ctx, input):
-    times.clear()
-    history = []
-    for turn in range(input["turns"]):
-        history += [await ctx.step("model", answer, turn), await ctx.call(f"call_{turn}", plain_write, turn)]
-    await ctx.step("model", answer, input["turns"])
-    return times
-
-
-app.task("parking", max_concurrency=10)(loop.function)  # the limit makes the run park in every turn
-
-
 async def converse(agent, turns):
     times.clear()
     await agent.run(str(turns), usage_limits=UsageLimits(request_limit=None))
@@ -70,20 +50,3 @@ async def agent(ctx, input):
     if input.get("wait"):
         await ctx.signal("end")
     return result
-
-
-@app.task
-async def framework(ctx, input):
-    return await ctx.step("all", converse, Agent(FunctionModel(respond), tools=[write]), input["turns"])
-
-
-async def short_answer(*_):
-    yield os.urandom(250).hex()
-
-
-brief = Agent(FunctionModel(stream_function=short_answer), name="brief", capabilities=[HoldfastDurability(app)])
-
-
-@chat_task(app)
-async def chat(ctx, turn):
-    await holdfast.pydantic_ai.respond(brief, turn)
