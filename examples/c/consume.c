@@ -32,6 +32,17 @@ static bool rejects_submission(yyjson_val *event, const char *task_id)
             yyjson_equals_str(yyjson_obj_get(event, "record_type"), "submit"));
 }
 
+static void print_result(yyjson_val *event, const char *task_id)
+{
+    const char *type = yyjson_get_str(yyjson_obj_get(event, "type"));
+    const char *output = yyjson_get_str(yyjson_obj_get(event, "output"));
+    const char *fetch = yyjson_get_str(yyjson_obj_get(yyjson_obj_get(event, "omitted"), "fetch"));
+    if (fetch != NULL)
+        printf("%s: %s, too large for Kafka; run: %s\n", task_id, type, fetch);
+    else
+        printf("%s: %s\n", task_id, output != NULL ? output : type);
+}
+
 static void count_event(struct tally *tally, yyjson_val *event, int64_t at_ms)
 {
     const char *task_id = yyjson_get_str(yyjson_obj_get(event, "task_id"));
@@ -51,8 +62,7 @@ static void count_event(struct tally *tally, yyjson_val *event, int64_t at_ms)
     else
         return;
     tally->ended[number] = true;
-    const char *output = yyjson_get_str(yyjson_obj_get(event, "output"));
-    printf("%s: %s\n", task_id, output != NULL ? output : yyjson_get_str(type));
+    print_result(event, task_id);
 }
 
 static rd_kafka_t *subscribe(const char *group)

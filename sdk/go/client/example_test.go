@@ -35,7 +35,12 @@ func ExampleClient_Events() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		if event.Type == client.RunSucceeded {
+		if event.Type != client.RunSucceeded {
+			continue
+		}
+		if event.Omitted != nil {
+			fmt.Printf("%s: the output is too large for Kafka: %s\n", event.TaskID, event.Omitted)
+		} else {
 			fmt.Printf("%s: %s\n", event.TaskID, event.Output)
 		}
 	}
