@@ -7,8 +7,8 @@
 
 enum {
     PERIOD_US = 100 * 1000,
-    /* Of one core, summed over the four writers. On two cores, the load is about 120 at the rate
-     * where gathering helps, and 35 with it. At a third of that rate, it is 40, and 22 with it. */
+    /* Of one core, summed over the four writers. Gathering lowers the load that it reacts to, so
+     * the thresholds are far apart; otherwise a steady rate would turn it on and off. */
     ON_PERCENT = 80,
     OFF_PERCENT = 25,
     INTERVAL_US = 30 * 1000,

@@ -1,4 +1,4 @@
-// Trace spans of tool calls and results. They do nothing while tracing is off.
+// Trace spans of tool calls and results. They do nothing while tracing is off. Thread: any.
 #ifndef HOLDFAST_OUTBOX_SPANS_INT_H
 #define HOLDFAST_OUTBOX_SPANS_INT_H
 

@@ -1,4 +1,5 @@
 // Trace spans of submissions and steps. They do nothing while tracing is off.
+// Thread: the one that holds the record or session.
 #ifndef HOLDFAST_POOL_SPANS_INT_H
 #define HOLDFAST_POOL_SPANS_INT_H
 

@@ -1,4 +1,4 @@
-// Reading the response to a call or a status query. Pure but for the arena. Private to outbox.
+// Reading the response to a call or a status query. Pure but for the arena. Thread: any.
 #ifndef HOLDFAST_OUTBOX_ADAPTERS_HTTP_RESPONSE_INT_H
 #define HOLDFAST_OUTBOX_ADAPTERS_HTTP_RESPONSE_INT_H
 

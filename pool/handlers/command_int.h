@@ -1,4 +1,5 @@
-/* Turns the standard output of an ordinary program into the output of a run. */
+/* Turns the standard output of an ordinary program into the output of a run.
+ * Thread: the one that owns the command_output. */
 #ifndef HOLDFAST_POOL_HANDLERS_COMMAND_INT_H
 #define HOLDFAST_POOL_HANDLERS_COMMAND_INT_H
 

@@ -1,5 +1,5 @@
 /* Tells PostgreSQL which sleeps and signal waits an SDK run has open. It cannot read them from the
- * journal, which may be encrypted. */
+ * journal, which may be encrypted. Thread: the one that holds the session. */
 #ifndef HOLDFAST_POOL_HANDLERS_OPEN_WAITS_INT_H
 #define HOLDFAST_POOL_HANDLERS_OPEN_WAITS_INT_H
 

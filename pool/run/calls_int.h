@@ -1,4 +1,5 @@
-/* Claims tool calls in the commit that registers them, and passes them to this pod's dispatcher. */
+/* Claims tool calls in the commit that registers them, and passes them to this pod's dispatcher.
+ * Thread: the one that holds the request's session. */
 #ifndef HOLDFAST_POOL_RUN_CALLS_INT_H
 #define HOLDFAST_POOL_RUN_CALLS_INT_H
 

@@ -1,6 +1,6 @@
 /* Decides how long a waiting run stays live, from the rate at which waits end.
  *
- * Times are monotonic, in microseconds. The caller serializes all calls. */
+ * Times are monotonic, in microseconds. Thread: any, but the caller serializes all calls. */
 #ifndef HOLDFAST_POOL_RUN_PACE_INT_H
 #define HOLDFAST_POOL_RUN_PACE_INT_H
 

@@ -1,5 +1,5 @@
 // The progress that an SDK run's unfinished steps have saved. It is the field "$progress" of the
-// checkpoint, so that it is fenced, encrypted and erased with it. Called by the session's holder.
+// checkpoint, so that it is fenced, encrypted and erased with it. Thread: the session's holder.
 #ifndef HOLDFAST_POOL_RUN_SAVED_PROGRESS_INT_H
 #define HOLDFAST_POOL_RUN_SAVED_PROGRESS_INT_H
 
