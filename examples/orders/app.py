@@ -48,7 +48,7 @@ def refund(op: holdfast.Operation, payment: str) -> str:
     return post(op, "/refunds", payment=payment)
 
 
-@app.task(on_diverged="wait")
+@app.task
 def checkout(ctx: holdfast.SyncContext, order: Order) -> dict[str, str]:
     payment = ctx.call("charge", charge, order.card, order.cents)
     try:
@@ -70,7 +70,7 @@ class PaymentSettled:
     amount: Decimal
 
 
-@app.task(on_diverged="wait")
+@app.task
 def fulfil(ctx: holdfast.SyncContext, order: OrderCreated) -> str:
     payment = ctx.event("payment.settled", order.payment_id, type=PaymentSettled, timeout="3d")
     if payment.amount != order.total:

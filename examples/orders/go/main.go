@@ -64,7 +64,7 @@ func fulfil(ctx *holdfast.Context, order OrderCreated) (string, error) {
 var app = holdfast.NewApp()
 
 func main() {
-	holdfast.NewTask(app, "checkout", checkout, holdfast.TaskOpts{OnDiverged: "wait"})
-	holdfast.NewTask(app, "fulfil", fulfil, holdfast.TaskOpts{OnDiverged: "wait"})
+	holdfast.NewTask(app, "checkout", checkout)
+	holdfast.NewTask(app, "fulfil", fulfil)
 	app.Serve()
 }

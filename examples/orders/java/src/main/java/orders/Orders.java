@@ -42,11 +42,9 @@ public final class Orders {
     static final Tool<Charge, String> CHARGE = shopTool("charge", Charge.class);
     static final Tool<Shipment, String> SHIP = shopTool("ship", Shipment.class);
     static final Tool<Refund, String> REFUND = shopTool("refund", Refund.class);
-    static final Task<Order, Map<String, String>> CHECKOUT = Task.of(
-                    "checkout", Order.class, new TypeReference<Map<String, String>>() {})
-            .waitIfDiverged();
-    static final Task<OrderCreated, String> FULFIL =
-            Task.of("fulfil", OrderCreated.class, String.class).waitIfDiverged();
+    static final Task<Order, Map<String, String>> CHECKOUT =
+            Task.of("checkout", Order.class, new TypeReference<Map<String, String>>() {});
+    static final Task<OrderCreated, String> FULFIL = Task.of("fulfil", OrderCreated.class, String.class);
 
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final HttpClient HTTP =
