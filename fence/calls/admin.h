@@ -89,7 +89,7 @@ struct handler_row {
     int64_t ready;
     double oldest_seconds;
 };
-struct problem_row { /* see workflow/problems.sql */
+struct problem_row { /* see background/problems.sql */
     struct span kind, tenant_id, name, error;
     int64_t count, missed;
 };

@@ -1,5 +1,5 @@
 /* Tells PostgreSQL about code that a worker executes without a valid lease, so that the run's next
- * attempt, its undos and its key wait (runs/lingering_runs.sql). */
+ * attempt, its undos and its key wait (leases/lingering_runs.sql). */
 #ifndef HOLDFAST_POOL_RUN_LINGERING_INT_H
 #define HOLDFAST_POOL_RUN_LINGERING_INT_H
 

@@ -57,7 +57,7 @@ def reasons():
         with open(os.path.join(ROOT, path), encoding="utf-8") as file:
             return file.read()
     [commits] = re.findall(r'VALUES\(PROTECTED_WRITE_REJECTED, "([^"]+)"\)', text("base/metric_values.tbl.h"))
-    [words] = re.findall(r"IF NOT p_outcomes && ARRAY\[([^]]+)\]", text("schemas/sql/functions/operations/refuse_operations.sql"))
+    [words] = re.findall(r"IF NOT p_outcomes && ARRAY\[([^]]+)\]", text("schemas/sql/functions/ledger/refuse_operations.sql"))
     return [("renew", "lost"), ("release", "not_holder")] + [("commit", word) for word in commits.split()] + \
         [("answer", word) for word in re.findall(r"\w+", words)]
 

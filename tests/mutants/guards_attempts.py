@@ -18,7 +18,7 @@ ATTEMPTS = (
         "attempts_own_options",
         "attempts",
         "an old build's own refund is repeated by the new build's rollback_on",
-        without("failure_options", "p_owner IS NOT NULL", "false"),
+        without("pod_declarations", "p_owner IS NOT NULL", "false"),
         sql("workflow/test_mixed_options.py::test_a_failure_follows_the_pod_that_reports_it"),
     ),
     guard(
@@ -87,7 +87,7 @@ ATTEMPTS = (
         "spawn_key",
         "a spawned task keeps its parent's key",
         "a_detached_or_queued_child_does_not_keep_the_key",
-        "stopping_children",
+        "families",
         " OR @schema@.is_spawn(x.declaration)",
     ),
     guard(
@@ -119,7 +119,7 @@ ATTEMPTS = (
         "late_tool",
         "an undo overtakes a timed-out tool function",
         "a_rollback_waits_for_every_timed_out_attempt",
-        "lingering_calls",
+        "attempts",
         "@schema@.may_last(l.expires_at, statement_timestamp())",
         "false",
         file="undo_order",

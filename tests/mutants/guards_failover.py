@@ -40,9 +40,9 @@ GATE = (
 
 LOST = (
     Mutant("lost_set_back", "a lost history", "a server that Kafka knows to be set back trusts its own ledger",
-           without("history_in_doubt", "\n                   OR (c.gate_closed AND c.set_back)\n", "\n"), ledger("lost_history")),
+           without("lost_writes", "\n                   OR (c.gate_closed AND c.set_back)\n", "\n"), ledger("lost_history")),
     Mutant("lost_timeline", "a lost history", "after an asynchronous promotion nothing is doubted",
-           without("history_in_doubt", "\n                   OR (c.failover_mode = 'async' AND @schema@.server_timeline() <> c.timeline)\n", "\n"),
+           without("lost_writes", "\n                   OR (c.failover_mode = 'async' AND @schema@.server_timeline() <> c.timeline)\n", "\n"),
            ledger("lost_history")),
     Mutant("lost_cancel", "a lost history", "a cancel says of what the lost history may have sent that it was not",
            without("cancel_operations", "IF @schema@.history_in_doubt() THEN", "IF false THEN"), ledger("lost_history")),
@@ -142,7 +142,7 @@ RECOVERY = tuple(
         ("gap", "a key continues after a missing event", "lost_keys", "IF NOT v_whole OR ", "IF ", "lost_entities"),
         ("hold", "a new call passes over a lost one", "lost_holds", "IF v_detail IS NULL", "IF true", "lost_writes"),
         ("earlier", "a call from before the recovery passes over a lost one", "gate_open_by_operator", "@schema@.hold_open_runs(t)", "1", "lost_writes"),
-        ("family", "a parent passes over the lost call of its child", "lost_holds", "WHILE p_task ^@ 'child:'", "WHILE false", "lost_writes"),
+        ("family", "a parent passes over the lost call of its child", "families", "WHILE p_task ^@ 'child:'", "WHILE false", "lost_writes"),
         ("writes", "lost transactional writes are not listed", "losses", "@schema@.is_transactional(g.declaration)", "false", "lost_writes"),
         ("resend", "an open run does not repeat its lost writes", "lost_calls", "@schema@.is_transactional(o.declaration)", "false", "lost_writes"),
         ("key", "a lost call is resent under another key", "lost_calls", "v_same AND v_key", "v_same", "lost_writes"),

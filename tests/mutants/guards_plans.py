@@ -7,7 +7,7 @@ from guards_sagas import EARLIER, INTERRUPTED, ONCE, OWN, SAGAS
 from mutant import Mutant, sql, without
 
 # With this edit, every case of a test uses a plan, so none can kill a mutant through the narrow engine.
-FORCED = without("rollback_plans", "p_limit integer DEFAULT 32", "p_limit integer DEFAULT -1")
+FORCED = without("rollbacks", "p_limit integer DEFAULT 32", "p_limit integer DEFAULT -1")
 # The files whose tests also run with a plan when nothing is mutated.
 BOTH_ENGINES = tuple(f"workflow/test_{name}.py::" for name in ("rollback", "undos", "undo_recovery"))
 # A plan does not use these guards, or not only these. OWN_GUARDS has its counterparts.
@@ -77,7 +77,7 @@ OWN_GUARDS = (
           "rollback_findings", "p_tool = ANY (v_plan.tools)", "true"),
     guard("sending", "the next holder of a key starts before the undos", "undos",
           "a_run_keeps_its_concurrency_key_until_its_undos_have_been_sent",
-          "rollback_findings", "RETURN true;", "RETURN false;"),
+          "rollbacks", "RETURN true;", "RETURN false;"),
 )  # fmt: skip
 
 SHARED_GUARDS = tuple(

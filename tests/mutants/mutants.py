@@ -27,7 +27,7 @@ from guards_sdk import SDK
 from guards_streams import STREAMS
 from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit, without
 
-COMMIT, FENCE = FUNCTIONS + "runs/commit_step.sql", FUNCTIONS + "runs/commit_fence.sql"
+COMMIT, FENCE = FUNCTIONS + "commit/commit_step.sql", FUNCTIONS + "commit/commit_fence.sql"
 LOCK_LEASES = "    PERFORM 1 FROM @schema@.worker_leases l WHERE l.run_id = ANY (p_run_ids) ORDER BY l.run_id FOR NO KEY UPDATE;\n"
 LOCK_RUNS = "    PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;\n"
 
@@ -36,7 +36,7 @@ LISTED = (
            without("commit_fence", " AND l.expires_at > t"),
            sql("runs/test_commit.py::test_expired_is_lost_even_without_a_successor")),
     Mutant("expiry_renew", "expiry", "a heartbeat revives a lease that has run out (hole 1)",
-           ((FUNCTIONS + "runs/renew.sql", " OR l.expires_at <= t THEN 'lost'", " THEN 'lost'"),),
+           ((FUNCTIONS + "leases/renew.sql", " OR l.expires_at <= t THEN 'lost'", " THEN 'lost'"),),
            sql("runs/test_life.py::test_renew", "test_specs.py::test_spec[hole_01_renew_revives]")),
     Mutant("owner", "owner", "a session of another pod that knows the epoch writes",
            without("commit_fence", "l.owner = p_owner AND "),
@@ -58,10 +58,10 @@ LISTED = (
            without("commit_fence", "WHEN r.status <> 'running' THEN 'not_running'"),
            sql("runs/test_commit.py::test_not_running_after_cancel", "test_specs.py::test_spec[cancel_meets_the_finish]")),
     Mutant("terminal_run_acquire", "terminal run", "a run that has ended is taken up again (hole 6)",
-           ((FUNCTIONS + "runs/take_runs.sql", "                      WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'\n", ""),),
+           ((FUNCTIONS + "leases/take_runs.sql", "                      WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'\n", ""),),
            sql("runs/test_life.py::test_acquire_outcomes", "test_specs.py::test_spec[hole_06_acquire_of_an_ended_run]")),
     Mutant("epoch_kept_on_release", "epoch kept on release", "a later term gets an epoch that was used before",
-           ((FUNCTIONS + "runs/release.sql", "SET owner = NULL, expires_at = t", "SET owner = NULL, epoch = 0, expires_at = t"),),
+           ((FUNCTIONS + "leases/release.sql", "SET owner = NULL, expires_at = t", "SET owner = NULL, epoch = 0, expires_at = t"),),
            sql("runs/test_life.py::test_release_keeps_the_epoch_and_never_disturbs_a_successor")),
     Mutant("run_status_at_claim", "run status at claim", "an operation of a cancelled run is sent",
            ((FUNCTIONS + "operations/claim_dispatches.sql",

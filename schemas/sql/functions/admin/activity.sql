@@ -83,7 +83,7 @@ END $$;
 -- Records {pod, version, slots, uptime_ms} for ttl_ms (0: the pod is stopping), and samples the activity.
 -- Also records "config", "outages", "tool_slots", "workers" and "worker_errors", and returns {others}:
 -- the sources of other pods (other_sources).
--- "handler_builds" maps handlers without an SDK to their builds; for "overdue", see failing/overdue.sql.
+-- "handler_builds" maps handlers without an SDK to their builds; for "overdue", see admin/overdue_runs.sql.
 -- For "problems", see record_problems().
 -- Passes "token" and "schedules" to declare_schedules(), and returns its errors as {schedule_errors}.
 -- With "expects", returns {undeclared, has_workers}. See also note_availability().

@@ -75,22 +75,3 @@ BEGIN
      ORDER BY i.ord;
 END
 $$;
-
--- cancel_outlook(o) → text: the truth table of cancelling, in words: what happens to this operation when its run is
--- cancelled. Never that one which may have been sent was not executed.
-CREATE OR REPLACE FUNCTION @schema@.cancel_outlook(o @schema@.tool_operations) RETURNS text
-LANGUAGE sql IMMUTABLE AS $$
-SELECT CASE
-    WHEN o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent)
-        THEN 'the call was not sent and is cancelled'
-    WHEN o.status = 'succeeded' AND o.undo_state IN ('due', 'registered', 'refused')
-        THEN 'the call was executed and must be compensated; holdfast op show reports the progress'
-    WHEN o.status NOT IN ('dispatching', 'unknown') THEN 'the operation is already settled and does not change'
-    WHEN @schema@.undo_of(o.declaration) = 'remote_cancel'
-        THEN 'the call may have been executed; a separate operation asks the service to cancel it'
-    WHEN @schema@.undo_of(o.declaration) = 'compensate'
-        THEN 'the call may have been executed; if it succeeded, a separate operation compensates it'
-    WHEN @schema@.policy_of(o.declaration) <> 'finish'
-        THEN 'the call may have been executed; no tool is declared to undo it, so an operator must decide'
-    ELSE 'the call may have been executed and is allowed to finish; its outcome will be recorded' END
-$$;

@@ -1,22 +1,5 @@
 -- Lists or omits the undos that a cancellation starts.
 
--- omits_undos: whether the run was cancelled without undos, or because its parent was. Internal.
-CREATE OR REPLACE FUNCTION @schema@.omits_undos(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_ended_by text;
-BEGIN
-    LOOP
-        SELECT r.ended_by INTO v_ended_by FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND r.status = 'cancelled';
-        IF NOT FOUND OR v_ended_by = 'no_undo' THEN
-            RETURN FOUND;
-        END IF;
-        p_run_id := (SELECT c.parent_run_id FROM @schema@.child_runs c
-                     WHERE c.run_id = p_run_id AND (SELECT NOT o.detached AND NOT @schema@.is_spawn(o.declaration)
-                                                    FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id) LIMIT 1);
-    END LOOP;
-END $$;
-
 -- cancel_rolls_back: whether start_declared_rollbacks() would start a rollback if the run were cancelled, or has done so. Internal.
 CREATE OR REPLACE FUNCTION @schema@.cancel_rolls_back(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$

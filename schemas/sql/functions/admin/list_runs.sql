@@ -1,15 +1,3 @@
--- Every tenant that has a task, with one index probe each.
-CREATE OR REPLACE FUNCTION @schema@.tenants() RETURNS text[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN ARRAY(
-        WITH RECURSIVE tenants (id) AS (
-            SELECT min(k.tenant_id) FROM @schema@.agent_tasks k
-            UNION ALL
-            SELECT (SELECT min(k.tenant_id) FROM @schema@.agent_tasks k WHERE k.tenant_id > t.id) FROM tenants t WHERE t.id IS NOT NULL)
-        SELECT id FROM tenants WHERE id IS NOT NULL);
-END $$;
-
 -- The next p_limit runs before a position, newest first, from the narrowest index that fits the filter.
 -- Status is not indexed, because that would rule out HOT updates: failures are found in the history, open runs in the queues.
 CREATE OR REPLACE FUNCTION @schema@.run_candidates(p_query jsonb, p_at timestamptz, p_id uuid, p_limit integer)
@@ -103,22 +91,6 @@ BEGIN
                       WHERE r.created_at BETWEEN v_since AND least(p_at, v_until) AND (r.created_at < p_at OR r.run_id < p_id)
                       ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
     END IF;
-END $$;
-
--- A run's failure as JSON text of a bounded size. An encrypted one cannot be shortened.
-CREATE OR REPLACE FUNCTION @schema@.listed_failure(p_run_id uuid) RETURNS text
-LANGUAGE plpgsql STABLE SET plan_cache_mode = force_generic_plan AS $$
-DECLARE
-    v_failure jsonb := coalesce(
-        (SELECT jsonb_build_object('reason', 'replay_diverged', 'step', w.step, 'detail', w.detail) FROM @schema@.build_waits w
-          WHERE w.subject = p_run_id::text AND @schema@.failing_state(p_run_id) IS NOT NULL),
-        (SELECT d.failure FROM @schema@.run_data d WHERE d.run_id = p_run_id));
-BEGIN
-    IF octet_length(v_failure::text) > 65536 THEN
-        RETURN jsonb_build_object('reason', left(v_failure ->> 'reason', 200), 'step', left(v_failure ->> 'step', 200),
-                                  'detail', coalesce(left(v_failure ->> 'detail', 1000), 'the failure is too large to list'));
-    END IF;
-    RETURN v_failure;
 END $$;
 
 -- listed_rollback: in_progress or ended if the run has a rollback; recovered if it succeeded after one, so that its result stands;

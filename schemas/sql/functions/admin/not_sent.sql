@@ -10,14 +10,6 @@ BEGIN
               AND (e.kind IN ('expired', 'abandoned') OR (e.kind = 'unknown' AND e.detail #>> '{evidence,fault}' = 'worker_lost')) LIMIT 1);
 END $$;
 
--- was_declared_unsent: whether such a verdict covers the attempt. Internal.
-CREATE OR REPLACE FUNCTION @schema@.was_declared_unsent(p_operation_id text, p_attempt integer) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.operation_evidence e
-                   WHERE e.operation_id = p_operation_id AND e.kind = 'absent' AND e.attempt >= p_attempt AND e.detail ->> 'verb' = 'not_sent');
-END $$;
-
 -- resolve_not_sent(p_operation_ids[], p_revisions[], p_who[], p_why[], p_evidence[])                   interface; operator
 --
 -- No attempt of these unknown operations was executed. Each becomes unsent, and is sent again under the same ID and key.

@@ -111,13 +111,3 @@ BEGIN
         PERFORM @schema@.queue_child(o);
     END IF;
 END $$;
-
--- adopted_child: the task that an operator or renew_events() has made the child of this step; NULL if there is none.
-CREATE OR REPLACE FUNCTION @schema@.adopted_child(p_first_run_id uuid, p_step text, p_version integer) RETURNS text
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT x.remote_id FROM @schema@.operations_of_chain(p_first_run_id, p_step) x
-            WHERE x.effect_version = p_version AND x.tool_name = 'holdfast.task' AND x.remote_id IS NOT NULL
-              AND (x.approval = 'approved' OR @schema@.is_event(x.tool_name, x.declaration))
-            ORDER BY x.created_at DESC LIMIT 1);
-END $$;

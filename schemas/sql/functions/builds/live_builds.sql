@@ -1,19 +1,5 @@
 -- Which builds are running. p_kind is handler or tool. Internal.
 
--- live_builds: one row per live pod and name that it serves. A pod without workers reports no build, and its
--- handlers count as the build "unknown".
-CREATE OR REPLACE FUNCTION @schema@.live_builds(p_kind text) RETURNS TABLE (name text, build text, pod text, process_id text)
-LANGUAGE sql STABLE AS $$
-    SELECT n.name, b.build, b.pod, b.process_id
-      FROM @schema@.pod_builds b, unnest(CASE p_kind WHEN 'handler' THEN b.handlers ELSE b.tools END) AS n(name)
-     WHERE b.expires_at > statement_timestamp()
-    UNION ALL
-    SELECT n.name, 'unknown', p.pod, NULL
-      FROM @schema@.pod_reports p, jsonb_object_keys(p.slots) AS n(name)
-     WHERE p_kind = 'handler' AND p.expires_at > statement_timestamp()
-       AND NOT EXISTS (SELECT FROM @schema@.pod_builds b WHERE b.pod = p.pod AND b.expires_at > p.started_at)
-$$;
-
 -- tools_without_worker: the tools that are functions which no live build has.
 CREATE OR REPLACE FUNCTION @schema@.tools_without_worker() RETURNS SETOF text
 LANGUAGE sql STABLE AS $$
@@ -36,17 +22,6 @@ BEGIN
                    WHERE g.kind = 'tool' AND g.name = p_tool AND g.seen_at > now() - interval '90 s');
 END $$;
 
--- builds_seen_by: maps each name that the owner's pod serves to {own: its build, live: all live builds}.
-CREATE OR REPLACE FUNCTION @schema@.builds_seen_by(p_owner text, p_kind text) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT jsonb_object_agg(x.name, jsonb_build_object('own', x.own, 'live', x.live))
-              FROM (SELECT b.name, min(b.build) FILTER (WHERE strpos(p_owner, '/' || b.process_id) > 0) AS own, -- a claim's owner has two tokens
-                           array_agg(DISTINCT b.build) AS live
-                      FROM @schema@.live_builds(p_kind) b GROUP BY b.name) x
-             WHERE x.own IS NOT NULL);
-END $$;
-
 -- programs_seen_by: the same for handlers without an SDK, among the pods that have a slot for them.
 -- If a handler reports no build, each pod counts as a build of its own.
 CREATE OR REPLACE FUNCTION @schema@.programs_seen_by(p_owner text) RETURNS jsonb
@@ -66,14 +41,6 @@ CREATE OR REPLACE FUNCTION @schema@.handlers_seen_by(p_owner text) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN @schema@.programs_seen_by(p_owner) || coalesce(@schema@.builds_seen_by(p_owner, 'handler'), '{}');
-END $$;
-
--- is_for_another_build: whether the pod's build gave the work back and a live build has not. Once that build is gone too,
--- the pod takes the work again, so that it fails or waits. p_builds is one value of builds_seen_by().
-CREATE OR REPLACE FUNCTION @schema@.is_for_another_build(p_refused_by text[], p_builds jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE AS $$
-BEGIN
-    RETURN coalesce(p_builds ->> 'own' = ANY (p_refused_by) AND NOT to_jsonb(p_refused_by) @> (p_builds -> 'live'), false);
 END $$;
 
 -- build_at: the build with which a pod served a handler at a time. NULL if it reported none. p_process selects a connected build.

@@ -3,11 +3,6 @@
 -- The three *_children functions apply follow-ups that the caller has locked, and skip rows that are locked elsewhere.
 -- o_done: the finished follow-ups. o_runs: runs that may have become ready.
 
--- child_task_id: the same for every run of the parent's retry chain.
-CREATE OR REPLACE FUNCTION @schema@.child_task_id(p_first_run_id uuid, p_step text, p_version integer) RETURNS text
-LANGUAGE sql IMMUTABLE
-RETURN 'child:' || p_first_run_id::text || ':' || p_step || ':' || p_version::text;
-
 -- run_parent: {task_id, run_id, operation_id} of the latest parent run, or NULL.
 CREATE OR REPLACE FUNCTION @schema@.run_parent(p_run_id uuid) RETURNS jsonb
 LANGUAGE sql STABLE AS $$
@@ -30,28 +25,6 @@ BEGIN
                    FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id)
             ORDER BY c.parent_run_id DESC LIMIT 1);
 END $$;
-
--- child_requests: for each follow-up, the operation, its run, and the child's last run if the child task exists.
--- LEFT JOIN fixes the join order, so that each table is read by key. As a plain join, the task could be read by tenant alone.
-CREATE OR REPLACE FUNCTION @schema@.child_requests(p_ids bigint[])
-RETURNS TABLE (id bigint, operation_id text, status text, options jsonb, parent_run_id uuid, tenant_id text, priority integer,
-    fresh boolean, task_id text, last_run_id uuid, first_run_id uuid)
-LANGUAGE sql STABLE AS $$
-    SELECT f.id, o.operation_id, o.status, o.declaration, r.run_id, r.tenant_id, r.priority, z.fresh,
-           n.task_id, c.run_id,
-           -- A fresh parent starts a child that has continued from its beginning, in a new chain.
-           CASE WHEN NOT (z.fresh AND @schema@.is_later_link(c.first_run_id)) THEN c.first_run_id END
-    FROM @schema@.followups f
-    LEFT JOIN @schema@.tool_operations o ON o.operation_id = f.subject
-    LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id
-    LEFT JOIN LATERAL (SELECT coalesce(CASE WHEN r.prev_run_id IS NOT NULL THEN @schema@.adopted_child(r.first_run_id, o.step_id, o.effect_version) END,
-                                       @schema@.child_task_id(r.first_run_id, o.step_id, o.effect_version)) OFFSET 0) AS n(task_id) ON true
-    LEFT JOIN LATERAL (SELECT x.active_run_id FROM @schema@.agent_tasks x WHERE x.tenant_id = r.tenant_id
-                       AND x.task_id = n.task_id OFFSET 0) k ON true
-    LEFT JOIN @schema@.agent_runs c ON c.run_id = k.active_run_id
-    LEFT JOIN LATERAL (SELECT r.fresh OR (c.run_id IS NOT NULL AND c.created_at < @schema@.fresh_since(r.first_run_id)) OFFSET 0) AS z(fresh) ON true
-    WHERE f.id = ANY (p_ids) OFFSET 0
-$$;
 
 -- lock_parents: the follow-ups whose operation and parent run could be locked.
 CREATE OR REPLACE FUNCTION @schema@.lock_parents(p_ids bigint[]) RETURNS bigint[]

@@ -1,34 +1,6 @@
 -- The result of a child that succeeded is stale once an operator has changed what it rests on. A retried parent then does not
 -- adopt it: it takes the child's newer run, or retries the child. Internal.
 
--- changed_below: whether, since this run ended, it or a task below it was retried, or an operator corrected or undid a call.
-CREATE OR REPLACE FUNCTION @schema@.changed_below(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_ended timestamptz := (SELECT r.updated_at FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
-BEGIN
-    RETURN EXISTS (
-        SELECT FROM @schema@.runs_of_chains(@schema@.chain_family(p_run_id)) r
-        WHERE (r.prev_run_id IS NOT NULL AND r.created_at > v_ended)
-           OR EXISTS (SELECT FROM @schema@.tool_operations o
-                      CROSS JOIN LATERAL (SELECT * FROM @schema@.operation_evidence x WHERE x.operation_id = o.operation_id OFFSET 0) e
-                      WHERE o.run_id = r.run_id AND e.at > v_ended
-                        AND ((e.kind = 'manual' AND (e.detail ->> 'verb' = 'correct' OR e.detail ->> 'before' = 'stands'))
-                             OR (e.kind = 'undone_by' AND e.detail ->> 'by' <> 'on_cancel')
-                             OR (e.kind = 'rollback' AND NOT e.detail ? 'rollback_of')) OFFSET 0));
-END $$;
-
-CREATE OR REPLACE FUNCTION @schema@.is_stale_child(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF o.tool_name <> 'holdfast.task' OR o.status <> 'succeeded' OR @schema@.is_spawn(o.declaration)
-       OR @schema@.is_event(o.tool_name, o.declaration) THEN
-        RETURN false;
-    END IF;
-    RETURN EXISTS (SELECT FROM @schema@.child_runs c
-                   WHERE c.operation_id = coalesce(o.adopted_from, o.operation_id) AND @schema@.changed_below(c.run_id));
-END $$;
-
 -- stale_children: the steps of a run's chain whose latest result is stale; NULL if there are none.
 CREATE OR REPLACE FUNCTION @schema@.stale_children(p_run_id uuid) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$

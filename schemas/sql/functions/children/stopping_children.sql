@@ -4,42 +4,6 @@
 -- must never become true, and otherwise NULL. A child without the mark is only read again, so marking is optional.
 -- A stopped child keeps the mark awaits_hook until the hooks of its cancellation, and of those below, have succeeded.
 
--- unstopped_runs: a run and its unmarked descendants that are not detached, with the status of the parent's operation.
--- p_statuses, unless NULL, limits the search to such operations. p_hooks adds those that await a hook.
--- It is inlined, so a caller can stop early.
-CREATE OR REPLACE FUNCTION @schema@.unstopped_runs(p_run_id uuid, p_statuses text[], p_hooks boolean DEFAULT false)
-RETURNS TABLE (run_id uuid, status text)
-LANGUAGE sql STABLE AS $$
-    WITH RECURSIVE tree(id, status) AS (
-        SELECT p_run_id, NULL::text
-        UNION
-        SELECT @schema@.current_run(c.run_id), o.status FROM tree n
-        CROSS JOIN LATERAL (SELECT x.operation_id, x.run_id FROM @schema@.child_runs x
-                            WHERE x.parent_run_id = n.id AND x.stopped IS NOT TRUE
-                            UNION ALL
-                            SELECT x.operation_id, x.run_id FROM @schema@.child_runs x
-                            WHERE p_hooks AND x.parent_run_id = n.id AND x.awaits_hook OFFSET 0) c
-        CROSS JOIN LATERAL (SELECT x.status, x.detached OR @schema@.is_spawn(x.declaration) AS detached
-                            FROM @schema@.tool_operations x WHERE x.operation_id = c.operation_id OFFSET 0) o
-        WHERE NOT o.detached AND (p_statuses IS NULL OR o.status = ANY (p_statuses)))
-    SELECT n.id, n.status FROM tree n
-$$;
-
--- child_cancellations: the follow-ups that cancel an ended run's children, from the operation p_from on. After a page,
--- one of the kind cancel_children stands for the rest. It has no tenant, so it does not wait behind that page.
-CREATE OR REPLACE FUNCTION @schema@.child_cancellations(p_run_id uuid, p_from text)
-RETURNS TABLE (kind text, subject text, tenant_id text)
-LANGUAGE sql STABLE AS $$
-    SELECT CASE WHEN c.in_page THEN 'cancel_child' ELSE 'cancel_children' END, c.id,
-           CASE WHEN c.in_page THEN split_part(c.id, '/', 1) END
-    FROM (SELECT x.operation_id AS id, row_number() OVER (ORDER BY x.operation_id || '') <= 500 AS in_page
-          FROM @schema@.child_runs x
-          WHERE x.parent_run_id = p_run_id AND x.stopped IS NOT TRUE AND x.operation_id || '' >= p_from
-          ORDER BY x.operation_id || '' LIMIT 501) c
-    WHERE NOT c.in_page OR (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o
-                            WHERE o.operation_id = c.id)
-$$;
-
 -- queue_cancellations: applies locked cancel_children follow-ups, up to four so that the statement stays short.
 -- Returns those.
 CREATE OR REPLACE FUNCTION @schema@.queue_cancellations(p_ids bigint[]) RETURNS bigint[]
@@ -49,32 +13,6 @@ BEGIN
     SELECT c.* FROM (SELECT x.subject FROM @schema@.followups x WHERE x.id = ANY (p_ids[:4]) OFFSET 0) f,
                     @schema@.child_cancellations(split_part(f.subject, '/', 2)::uuid, f.subject) c;
     RETURN p_ids[:4];
-END $$;
-
--- has_many_open_children: whether more than a page of descendants have yet to be settled. After the end of the run,
--- follow-ups cancel and settle them all, so a caller waits for that instead of reading them at every poll.
-CREATE OR REPLACE FUNCTION @schema@.has_many_open_children(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE SET enable_bitmapscan = off AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.unstopped_runs(p_run_id, '{dispatching}') OFFSET @schema@.rollback_page() + 1);
-END $$;
-
--- has_stopping_child: whether a descendant that ends with this run can still execute or send undos.
--- One that is queued for a key does not count, because it may be waiting for this run's.
-CREATE OR REPLACE FUNCTION @schema@.has_stopping_child(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql VOLATILE AS $$
-BEGIN
-    IF @schema@.has_many_open_children(p_run_id) THEN
-        RETURN true;
-    END IF;
-    RETURN EXISTS (
-        SELECT FROM @schema@.unstopped_runs(p_run_id, NULL) n
-        WHERE n.run_id <> p_run_id
-          AND CASE WHEN (SELECT r.status IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = n.run_id)
-                   THEN (SELECT k.state = 'waiting' FROM @schema@.keyed_runs k WHERE k.run_id = n.run_id) IS NOT TRUE
-                   ELSE (SELECT @schema@.may_execute_now(l) FROM @schema@.worker_leases l
-                         WHERE l.run_id = n.run_id)
-                        OR @schema@.sending_undos(n.run_id) END);
 END $$;
 
 -- has_stopped: whether a run has ended, and neither it nor a descendant has code or undos to wait for.

@@ -25,3 +25,8 @@ BEGIN
     END IF;
     RETURN p_lengths[1];
 END $$;
+
+-- ordinals(p_n) → {1 … n}
+CREATE OR REPLACE FUNCTION @schema@.ordinals(p_n integer) RETURNS integer[]
+LANGUAGE sql IMMUTABLE
+RETURN array_positions(array_fill(true, ARRAY[coalesce(p_n, 0)]), true);

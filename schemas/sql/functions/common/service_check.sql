@@ -108,3 +108,13 @@ BEGIN
       JOIN @schema@.service_leases s ON s.name = i.name;
 END
 $$;
+
+-- is_shard(p_shard) → whether it is a shard of the results topic or a route. Locks: none. Tables: control, relay_routes.
+CREATE OR REPLACE FUNCTION @schema@.is_shard(p_shard integer) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF p_shard BETWEEN 0 AND (SELECT c.shards - 1 FROM @schema@.control c) THEN
+        RETURN true;
+    END IF;
+    RETURN EXISTS (SELECT FROM @schema@.relay_routes r WHERE r.shard = p_shard);
+END $$;

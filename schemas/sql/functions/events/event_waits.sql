@@ -54,23 +54,6 @@ BEGIN
     FROM @schema@.event_waits w WHERE w.run_id = p_run_id;
 END $$;
 
--- continued_runs: the earlier runs whose progress a retry has kept, in a journal or a resumed checkpoint.
-CREATE OR REPLACE FUNCTION @schema@.continued_runs(p_run_id uuid) RETURNS uuid[]
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_runs uuid[] := '{}';
-BEGIN
-    LOOP
-        SELECT r.prev_run_id INTO p_run_id FROM @schema@.agent_runs r
-        WHERE r.run_id = p_run_id AND NOT r.fresh
-          AND (@schema@.has_journal(r.first_run_id)
-               OR EXISTS (SELECT FROM @schema@.run_events h WHERE h.run_id = r.run_id AND h.kind = 'created' AND h.detail ? 'resumed_from' OFFSET 0));
-        EXIT WHEN p_run_id IS NULL;
-        v_runs := v_runs || p_run_id;
-    END LOOP;
-    RETURN v_runs;
-END $$;
-
 -- inherit_events: hands a retry the events of these names that earlier runs of its chain received, even if they have expired.
 -- Those that are part of the progress it has kept stay consumed. Returns whether there were any.
 CREATE OR REPLACE FUNCTION @schema@.inherit_events(r @schema@.agent_runs, p_names text[]) RETURNS boolean

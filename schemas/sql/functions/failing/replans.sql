@@ -24,11 +24,3 @@ BEGIN
                            t + greatest(t - v_since, p_first_ms * interval '1 ms'))
     WHERE x.run_id = p_run_id;
 END $$;
-
--- is_replanning: whether the run's wait is such a backoff. The handler must not take its end for a timeout.
-CREATE OR REPLACE FUNCTION @schema@.is_replanning(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE @plan_once@ AS $$
-BEGIN
-    RETURN (SELECT f.replanned AND @schema@.is_failing(f) FROM @schema@.failing_work f
-            WHERE f.subject = p_run_id::text AND f.replanned) IS TRUE;
-END $$;

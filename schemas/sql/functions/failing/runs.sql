@@ -3,9 +3,6 @@
 -- no_attempt_limit: the max_attempts of a run that an unexpected error never fails.
 CREATE OR REPLACE FUNCTION @schema@.no_attempt_limit() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 2147483647;
 
--- crash_limit: after this many crashes in a row, such a run waits for another build or an operator.
-CREATE OR REPLACE FUNCTION @schema@.crash_limit() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 5;
-
 -- build_sets: the live builds of each handler or tool, as one comparable value.
 CREATE OR REPLACE FUNCTION @schema@.build_sets(p_kind text) RETURNS TABLE (name text, builds text)
 LANGUAGE plpgsql STABLE AS $$
@@ -16,41 +13,6 @@ BEGIN
                        SELECT h.key, h.value FROM @schema@.pod_reports p, jsonb_each_text(p.handler_builds) h
                        WHERE p_kind = 'handler' AND p.expires_at > statement_timestamp()) b
                  GROUP BY 1;
-END $$;
-
--- has_recorded: whether the run has a journal row strictly between two revisions.
-CREATE OR REPLACE FUNCTION @schema@.has_recorded(p_run_id uuid, p_after bigint, p_before bigint) RETURNS boolean
-LANGUAGE plpgsql STABLE @plan_once@ AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = p_run_id AND j.revision > p_after AND j.revision < p_before);
-END $$;
-
--- is_failing: a run is failing until it records progress, and a call until it is settled. Deriving this keeps the table out of
--- every commit that succeeds.
-CREATE OR REPLACE FUNCTION @schema@.is_failing(f @schema@.failing_work) RETURNS boolean
-LANGUAGE plpgsql STABLE @plan_once@ AS $$
-BEGIN
-    IF f.kind = 'tool' THEN
-        RETURN (SELECT o.status IN ('dispatching', 'unknown') FROM @schema@.tool_operations o WHERE o.operation_id = f.subject) IS TRUE;
-    ELSIF f.replanned THEN
-        RETURN (SELECT r.status = 'running' AND r.revision = f.revision
-                FROM @schema@.agent_runs r WHERE r.run_id = f.run_id) IS TRUE;
-    END IF;
-    RETURN (SELECT r.status = 'running' AND (f.in_step OR r.failures > 0) AND NOT @schema@.has_recorded(r.run_id, f.revision, r.revision + 1)
-            FROM @schema@.agent_runs r WHERE r.run_id = f.run_id) IS TRUE;
-END $$;
-
--- failing_state: {state, since, places} of a failing run, otherwise NULL. The state is retrying, or blocked if only another build or an
--- operator resumes it.
-CREATE OR REPLACE FUNCTION @schema@.failing_state(p_run_id uuid) RETURNS jsonb
-LANGUAGE plpgsql STABLE @plan_once@ AS $$
-BEGIN
-    RETURN coalesce(
-        (SELECT jsonb_build_object('state', 'blocked', 'since', r.updated_at) FROM @schema@.agent_runs r
-         WHERE r.run_id = p_run_id AND r.status = 'running' AND EXISTS (SELECT FROM @schema@.build_waits w WHERE w.subject = p_run_id::text)),
-        (SELECT jsonb_build_object('state', CASE WHEN f.crashes >= @schema@.crash_limit() THEN 'blocked' ELSE 'retrying' END, 'since', f.since,
-                                   'places', coalesce(f.places, '{}'))
-         FROM @schema@.failing_work f WHERE f.subject = p_run_id::text AND @schema@.is_failing(f)));
 END $$;
 
 -- failing_candidates: the runs for which failing_state() may have a result.
@@ -150,38 +112,4 @@ BEGIN
         '{"reason": "pod_lost", "detail": "the run keeps losing its lease without committing a step; check whether it crashes its pod"}')
     FROM unnest(p_run_ids) id;
     PERFORM @schema@.park_runs(p_run_ids, t);
-END $$;
-
--- explain_failing: why a failing run waits, or NULL.
-CREATE OR REPLACE FUNCTION @schema@.explain_failing(p_run_id uuid, p_until timestamptz) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_handler text := (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
-BEGIN
-    IF @schema@.is_replanning(p_run_id) THEN
-        RETURN @schema@.wait_reason('timer',
-            concat('The handler keeps planning operations that have already settled. It is invoked again',
-                   ' at ' || date_trunc('second', p_until), '.'),
-            'Make it handle the statuses failed_final and cancelled, or cancel the run.');
-    END IF;
-    RETURN CASE @schema@.failing_state(p_run_id) ->> 'state'
-        WHEN 'blocked' THEN @schema@.wait_reason('crashing',
-            'The run keeps crashing or blocking its process, and is not started again by itself.',
-            CASE WHEN @schema@.is_sdk_task(v_handler) THEN 'Deploy a fix, or use holdfast retry.'
-                 ELSE format('Deploy a fix with a new library or handler.%s.build, or use holdfast retry.', v_handler)
-            END)
-        WHEN 'retrying' THEN @schema@.wait_reason('timer',
-            concat('An attempt has failed. The run continues', ' at ' || date_trunc('second', p_until), '.'),
-            CASE WHEN @schema@.is_batch(p_run_id) THEN format('If one input causes the error, use holdfast retry %s --split', p_run_id)
-                 WHEN @schema@.replays_journal(p_run_id)
-                 THEN 'holdfast failures shows the error. Fix its cause, or use holdfast retry --from STEP or '
-                      'holdfast skip.'
-                 ELSE 'holdfast failures shows the error. Fix its cause, or use holdfast retry or holdfast skip.'
-            END,
-            CASE WHEN @schema@.is_batch(p_run_id) THEN @schema@.advised('split')
-                 ELSE @schema@.advised('show_failures')
-                      || @schema@.advised(CASE WHEN @schema@.replays_journal(p_run_id) THEN 'retry_from'
-                                               ELSE 'retry_now' END)
-                      || @schema@.advised('skip')
-            END) END;
 END $$;

@@ -1,16 +1,5 @@
 -- After every server start, the relay compares the database with Kafka before any work is claimed (outbox/relay/relay_compare.c).
 
--- awaits_comparison: the server has restarted or been replaced, and a loss may yet be found. Internal.
-CREATE OR REPLACE FUNCTION @schema@.awaits_comparison() RETURNS boolean
-LANGUAGE plpgsql VOLATILE AS $$
-BEGIN
-    RETURN (SELECT c.claims_wait_for_relay AND c.relay_checked_start <> pg_postmaster_start_time() FROM @schema@.control c) IS TRUE;
-END $$;
-
-CREATE OR REPLACE FUNCTION @schema@.unix_ms(t timestamptz) RETURNS bigint
-LANGUAGE sql STABLE
-RETURN (extract(epoch FROM t) * 1000)::bigint;
-
 -- loss_evidence: a fact of failover_compare()'s query that the database lacks, or NULL. Internal.
 CREATE OR REPLACE FUNCTION @schema@.loss_evidence(p @schema@.relay_positions, p_query jsonb, p_after_ms bigint) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$

@@ -1,11 +1,5 @@
 -- After a loss, an entity gets its last published state, and a key stops if Kafka lacks a part of its history. Internal.
 
-CREATE OR REPLACE FUNCTION @schema@.stopped_by_loss(p_handler text, p_key uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.loss_findings f WHERE f.handler = p_handler AND (f.key = p_key OR f.key IS NULL) AND f.dismissed_at IS NULL);
-END $$;
-
 -- stop_for_loss: stops the key of l, or without one all keys of the handler, and parks the runs that hold them.
 CREATE OR REPLACE FUNCTION @schema@.stop_for_loss(l @schema@.lost_runs, p_handler text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$

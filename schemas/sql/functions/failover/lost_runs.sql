@@ -1,24 +1,6 @@
 -- A published result is final: gives runs the results that Kafka has of them. Internal.
 -- Every such run has an epoch of at least failover_epochs(), so the frequent statements test that before they look here.
 
-CREATE OR REPLACE FUNCTION @schema@.failover_epochs() RETURNS bigint
-LANGUAGE sql IMMUTABLE
-RETURN 1000000;
-
-CREATE OR REPLACE FUNCTION @schema@.is_lost_run(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.lost_runs l WHERE l.run_id = p_run_id);
-END $$;
-
--- may_be_lost: whether a new run, or another run of its task, may have executed before the loss at p_lost_before.
-CREATE OR REPLACE FUNCTION @schema@.may_be_lost(p_run_id uuid, p_tenant text, p_task text, p_lost_before timestamptz) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN @schema@.run_id_ms(p_run_id) < extract(epoch FROM p_lost_before) * 1000 OR @schema@.is_lost_run(p_run_id)
-        OR EXISTS (SELECT FROM @schema@.lost_runs l WHERE l.tenant_id = p_tenant AND l.task_id = p_task) OR @schema@.has_lost_calls(p_tenant, p_task);
-END $$;
-
 -- note_returning_run: for a run that has just been created and may_be_lost().
 CREATE OR REPLACE FUNCTION @schema@.note_returning_run(p_run_id uuid, p_tenant text, p_task text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
@@ -36,19 +18,6 @@ BEGIN
         PERFORM @schema@.watch_run(p_run_id);
     END IF;
     UPDATE @schema@.worker_leases l SET epoch = coalesce(v_epoch, 0) + @schema@.failover_epochs() WHERE l.run_id = p_run_id;
-END $$;
-
--- was_published: whether Kafka has this event from before the loss, or a result that it would contradict.
-CREATE OR REPLACE FUNCTION @schema@.was_published(p_run_id uuid, p_type text, p_body jsonb) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF p_type = 'operation.approval_requested' THEN
-        RETURN EXISTS (SELECT FROM @schema@.lost_calls c WHERE c.operation_id = p_body #>> '{operation,operation_id}'
-                          AND c.status IS NOT NULL AND c.request_digest = p_body #>> '{operation,request_digest}');
-    END IF;
-    RETURN p_type ^@ 'run.' AND EXISTS (
-        SELECT FROM @schema@.lost_runs l WHERE l.run_id = p_run_id AND NOT l.facts ? 'child'
-           AND (l.ending <> 'continued' OR (l.ending = 'continued' AND p_type IN ('run.started', 'run.continued'))));
 END $$;
 
 -- may_have_received: whether a run that got its result from Kafka may have received the signal that would start the run p_start.
@@ -200,15 +169,6 @@ BEGIN
         CREATE CONSTRAINT TRIGGER restore_run AFTER UPDATE OF applied ON @schema@.lost_runs INITIALLY DEFERRED
         FOR EACH ROW WHEN (NEW.applied) EXECUTE FUNCTION @schema@.restore_run();
     END IF;
-END $$;
-
--- lost_batch: the leading members that formed a batch before a loss, or NULL.
-CREATE OR REPLACE FUNCTION @schema@.lost_batch(p_members uuid[]) RETURNS uuid[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT p_members[:n] FROM generate_series(1, cardinality(p_members)) n
-            WHERE (SELECT @schema@.run_id_ms(p_members[1]) < extract(epoch FROM c.lost_before) * 1000 FROM @schema@.control c)
-              AND @schema@.is_lost_run(@schema@.batch_run_id(p_members[:n])) LIMIT 1);
 END $$;
 
 -- prune_lost_runs: forgets lost runs once their records are too old to be read again. A run keeps its row while it is listed or open,

@@ -1,13 +1,5 @@
 -- Changes the failover mode.
 
--- pods_without_claims: the running pods that may send a call that is not safe to repeat before Kafka has its claim. Internal.
-CREATE OR REPLACE FUNCTION @schema@.pods_without_claims() RETURNS text
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT string_agg(p.pod, ', ' ORDER BY p.pod) FROM @schema@.pod_reports p
-            WHERE p.expires_at > now() AND (p.config @> '{"publishes_claims": true}') IS NOT TRUE);
-END $$;
-
 -- failover_set_mode(p_query) → document                                                                interface; operator
 --
 -- Sets {mode}. Returns {outcome, mode, previous, detail}; the outcome is ok or not_allowed.

@@ -60,18 +60,3 @@ BEGIN
     END LOOP;
     RETURN v_count;
 END $$;
-
--- chain_steps: the recorded steps of a run and its earlier runs, back to the last fresh retry; NULL if there are none.
-CREATE OR REPLACE FUNCTION @schema@.chain_steps(p_run_id uuid) RETURNS text[]
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_steps text[];
-    v_own   text[];
-BEGIN
-    WHILE p_run_id IS NOT NULL LOOP
-        v_own := (SELECT f.steps FROM @schema@.flow_runs f WHERE f.run_id = p_run_id);
-        v_steps := v_steps || v_own;
-        p_run_id := (SELECT CASE WHEN NOT r.fresh THEN r.prev_run_id END FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
-    END LOOP;
-    RETURN v_steps;
-END $$;

@@ -1,10 +1,5 @@
 -- A failure stops its key until the run is retried or skipped. Internal.
 
-CREATE OR REPLACE FUNCTION @schema@.stops_on_failure(p @schema@.flow_policies) RETURNS boolean
-LANGUAGE sql STABLE AS $$
-    SELECT (p.stops_until > now()) IS TRUE
-$$;
-
 -- stop_keys: stops the keys of those of these runs that have just failed, if their handlers ask for that. Each run still holds its
 -- key, or its batch does, so nothing can be admitted meanwhile. A batch is represented by its members.
 CREATE OR REPLACE FUNCTION @schema@.stop_keys(p_run_ids uuid[]) RETURNS void
@@ -18,14 +13,6 @@ BEGIN
     WHERE r.status = 'failed' AND r.continued_as IS NULL AND r.input_rejected IS NULL AND f.batch_size IS NULL AND k.key IS NOT NULL
       AND (SELECT @schema@.stops_on_failure(p) FROM @schema@.flow_policies p WHERE p.handler = r.handler)
     ON CONFLICT (run_id) DO NOTHING;
-END $$;
-
--- stops_key: whether the key waits for this run, or for a member of this batch.
-CREATE OR REPLACE FUNCTION @schema@.stops_key(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM (SELECT p_run_id UNION ALL SELECT m.run_id FROM @schema@.members_of(p_run_id) m) x(run_id)
-                   WHERE (SELECT s.state <> 'skipped' FROM @schema@.flow_stops s WHERE s.run_id = x.run_id));
 END $$;
 
 -- report_to_parents: passes on the results of those of these ended runs that stop no key. The parent of one that does keeps

@@ -6,12 +6,6 @@ CREATE OR REPLACE FUNCTION @schema@.intake_grace() RETURNS interval
 LANGUAGE sql IMMUTABLE
 RETURN interval '5 s';
 
--- partition_of: the TOPIC/PARTITION of a record's source; NULL unless it is a position in Kafka.
-CREATE OR REPLACE FUNCTION @schema@.partition_of(p_source text) RETURNS text
-LANGUAGE sql IMMUTABLE
-RETURN CASE WHEN p_source ~ '^[^/]+/[0-9]{1,9}/[0-9]{1,18}/-?[0-9]{1,19}$'
-            THEN split_part(p_source, '/', 1) || '/' || split_part(p_source, '/', 2) END;
-
 -- sent_time: when Kafka received the record; NULL if no pod reports on its topic. The record's timestamp may be an event time
 -- or come from a wrong clock, so it is confined to the interval in which the partition's end passed the record's offset.
 CREATE OR REPLACE FUNCTION @schema@.sent_time(p_source text, t timestamptz) RETURNS timestamptz

@@ -122,19 +122,3 @@ BEGIN
         LIMIT p_limit FOR UPDATE SKIP LOCKED));
     RETURN v_runs;
 END $$;
-
--- explain_intake: for explain_run(); NULL unless a topic holds back a timeout of the run. Takes no lock.
-CREATE OR REPLACE FUNCTION @schema@.explain_intake(p_run_id uuid) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT @schema@.wait_reason('intake',
-                format('The timeout at %s is held back until topic %s is read, because it may hold the awaited signal or event. %s',
-                       date_trunc('second', coalesce(b.cutoff, b.needed)), k.topic,
-                       CASE WHEN isfinite(k.read_until) THEN format('It is read up to %s.', date_trunc('second', k.read_until))
-                            ELSE 'No pod has read all of it yet.' END),
-                'Run holdfast doctor, and check the pod logs and the topic''s lag.') || jsonb_build_object('topic', k.topic)
-            FROM @schema@.agent_runs r CROSS JOIN LATERAL @schema@.intake_bounds(r.run_id, now()) b
-            JOIN @schema@.intake_topics k ON k.topic = b.topic
-            WHERE r.run_id = p_run_id AND r.status = 'running' AND @schema@.is_overdue(r.open_waits, r.wait_signal, r.wait_until, now())
-              AND (b.exact OR (r.woke_reason IS NULL AND r.wait_until <= now() AND r.wait_until > b.as_of)));
-END $$;

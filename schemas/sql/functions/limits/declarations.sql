@@ -1,28 +1,11 @@
 -- The limits that running pods declare. The registry has only the latest declaration, which alternates during a
 -- rollout. Internal.
 
--- is_running: whether the pod or connected build that registered at p_seen_at still runs.
--- A pod registers every 30 s. Its report expires sooner, and at once when it stops.
-CREATE OR REPLACE FUNCTION @schema@.is_running(p_pod text, p_seen_at timestamptz) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    t timestamptz := statement_timestamp();
-BEGIN
-    RETURN p_seen_at > t - interval '90 s'
-       AND (SELECT p.expires_at BETWEEN p_seen_at AND t FROM @schema@.pod_reports p WHERE p.pod = p_pod) IS NOT TRUE
-       AND (SELECT max(b.expires_at) <= t FROM @schema@.pod_builds b
-            WHERE b.process_id = @schema@.process_of(p_pod)) IS NOT TRUE;
-END $$;
-
 CREATE OR REPLACE FUNCTION @schema@.running_limits(p_kind text, p_name text) RETURNS SETOF @schema@.limit_declarations
 LANGUAGE sql STABLE AS $$
     SELECT * FROM @schema@.limit_declarations d
     WHERE d.kind = p_kind AND d.name = p_name AND @schema@.is_running(d.pod, d.seen_at)
 $$;
-
-CREATE OR REPLACE FUNCTION @schema@.declares_budget(p_declaration jsonb) RETURNS boolean
-LANGUAGE sql IMMUTABLE
-RETURN p_declaration ?| '{budget,total_budget,key_budget}';
 
 -- keep_declared_limits: stores a pod's limits, and applies those of all running pods to the names that it registers.
 -- The caller has locked these names in the registry.

@@ -34,19 +34,3 @@ BEGIN
     DELETE FROM @schema@.lingering_calls l
     WHERE l.ctid = ANY (ARRAY(SELECT x.ctid FROM @schema@.lingering_calls x WHERE NOT @schema@.may_last(x.expires_at, t) FOR UPDATE SKIP LOCKED));
 END $$;
-
--- is_lingering: whether such an attempt of the operation is executing. Internal.
-CREATE OR REPLACE FUNCTION @schema@.is_lingering(p_operation_id text) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.lingering_calls l WHERE l.operation_id = p_operation_id AND @schema@.may_last(l.expires_at, statement_timestamp()));
-END $$;
-
--- has_untracked_attempt: for an undo that a deploy has added, whether an attempt of its call may be executing unreported. Internal.
-CREATE OR REPLACE FUNCTION @schema@.has_untracked_attempt(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.undone_call(o) c, @schema@.same_effect(c) x
-                   WHERE (x.capability = 'safe_to_repeat' AND x.attempts - x.attempts_not_sent > 1)
-                      OR @schema@.has_evidence(x.operation_id, 'abandoned'));
-END $$;

@@ -217,29 +217,3 @@ BEGIN
                         ELSE true END
               FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_id);
 END $$;
-
--- has_one_answer(o, t): whether its remote answers every attempt as it answered the first one: by declaration, while it
--- remembers the key, and only if every attempt was sent under that declaration.
-CREATE OR REPLACE FUNCTION @schema@.has_one_answer(o @schema@.tool_operations, t timestamptz) RETURNS boolean
-LANGUAGE plpgsql VOLATILE AS $$
-BEGIN
-    RETURN coalesce(o.declaration -> 'replays_errors' = 'true', false)
-           AND @schema@.same_key_is_safe(o.capability, o.first_sent_at, o.retention_ms, t)
-           AND NOT EXISTS (SELECT FROM @schema@.operation_evidence e
-                            WHERE e.operation_id = o.operation_id AND e.kind = 'manual' AND e.detail ->> 'verb' = 'raise_capability');
-END
-$$;
-
--- whole_evidence: the detail of a row of evidence, with the excerpt of the response that record_result() left out.
-CREATE OR REPLACE FUNCTION @schema@.whole_evidence(p_detail jsonb, p_result jsonb) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF (p_detail -> 'evidence' ? 'body_is_result') IS NOT TRUE THEN
-        RETURN p_detail;
-    END IF;
-    -- After `rekey --plain`, the database can no longer read the result.
-    IF NOT (p_detail -> 'evidence' ? 'body' OR p_result ? '$sealed') THEN
-        p_detail := jsonb_set(p_detail, '{evidence,body}', to_jsonb(left(p_result::text, 2048)));
-    END IF;
-    RETURN p_detail #- '{evidence,body_is_result}';
-END $$;

@@ -66,32 +66,6 @@ BEGIN
     RETURN NULL;
 END $$;
 
--- task_outcome: {status, run_id, reply_headers} of the last retry or continuation of a run. If that has ended, also its
--- output or failure as stored, or the size of one that no event could hold as omitted_bytes.
-CREATE OR REPLACE FUNCTION @schema@.task_outcome(p_run_id uuid) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_link  uuid := coalesce((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id), p_run_id);
-    v_last  uuid := @schema@.last_of_chain(@schema@.last_link(v_link));
-    v_facts jsonb;
-    v_bytes bigint;
-    x       record;
-BEGIN
-    SELECT r.status, d.reply, CASE r.status WHEN 'succeeded' THEN d.output ELSE d.failure END AS result INTO x
-    FROM @schema@.agent_runs r, @schema@.run_data d WHERE r.run_id = v_last AND d.run_id = v_last;
-    IF NOT FOUND THEN
-        RETURN '{"status": "purged"}';
-    END IF;
-    v_facts := jsonb_build_object('status', x.status, 'run_id', v_last);
-    IF x.status IN ('pending', 'running') THEN
-        RETURN v_facts || jsonb_build_object('reply_headers', x.reply -> 'headers');
-    END IF;
-    v_bytes := CASE WHEN pg_column_size(x.result) >= 4096 THEN @schema@.body_bytes(x.result) END;
-    -- jsonb can take six times as much as the text.
-    RETURN v_facts || CASE WHEN v_bytes > 6000000 THEN jsonb_build_object('omitted_bytes', v_bytes)
-        ELSE jsonb_build_object(CASE x.status WHEN 'succeeded' THEN 'output' ELSE 'failure' END, x.result) END;
-END $$;
-
 -- event_answer: the additions that may be encrypted, or NULL. reply_headers are those of the record that the event
 -- answers, and a duplicate has the outcome of the earlier record as first.
 CREATE OR REPLACE FUNCTION @schema@.event_answer(p_type text, p_tenant text, p_run_id uuid, p_body jsonb) RETURNS jsonb

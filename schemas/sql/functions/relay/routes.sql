@@ -1,13 +1,3 @@
--- is_shard(p_shard) → whether it is a shard of the results topic or a route. Locks: none. Tables: control, relay_routes.
-CREATE OR REPLACE FUNCTION @schema@.is_shard(p_shard integer) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF p_shard BETWEEN 0 AND (SELECT c.shards - 1 FROM @schema@.control c) THEN
-        RETURN true;
-    END IF;
-    RETURN EXISTS (SELECT FROM @schema@.relay_routes r WHERE r.shard = p_shard);
-END $$;
-
 -- add_routes(p_topics): creates the routes that are missing, in a fixed order so that two callers cannot deadlock.
 CREATE OR REPLACE FUNCTION @schema@.add_routes(p_topics text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$

@@ -12,23 +12,6 @@ BEGIN
                  ORDER BY g.n);
 END $$;
 
--- bad_controls: which control records lack what they would be recorded under, or say more than is kept (limits.sql; of the
--- record itself control.max_output_bytes).
-CREATE OR REPLACE FUNCTION @schema@.bad_controls(p_tenants text[], p_tasks text[], p_keys text[], p_digests text[],
-    p_run_ids uuid[], p_sources text[], p_bys text[], p_reasons text[], p_records jsonb[]) RETURNS boolean[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (
-    SELECT coalesce(array_agg(NOT coalesce(length(p_tenants[g.n]) BETWEEN 1 AND 64 AND length(p_keys[g.n]) BETWEEN 1 AND 1000
-                        AND p_digests[g.n] IS NOT NULL
-                        AND coalesce(length(p_tasks[g.n]) BETWEEN 1 AND 200, p_run_ids[g.n] IS NOT NULL), false)
-                        OR coalesce(@schema@.too_long('source', p_sources[g.n]), @schema@.too_long('by', p_bys[g.n]),
-                                    @schema@.too_long('reason', p_reasons[g.n])) IS NOT NULL
-                        OR coalesce(pg_column_size(p_records[g.n]) > c.max_output_bytes, false)
-                    ORDER BY g.n), '{}')
-    FROM @schema@.control c, generate_series(1, cardinality(p_tenants)) AS g(n));
-END $$;
-
 -- bad_signal: the limits of a signal. signal_or_start relies on signal() accepting exactly what passes here.
 CREATE OR REPLACE FUNCTION @schema@.bad_signal(p_signal_id text, p_name text, p_payload jsonb, p_max_bytes integer) RETURNS boolean
 LANGUAGE sql STABLE AS $$

@@ -267,20 +267,3 @@ BEGIN
     v_why := coalesce(v_why, CASE WHEN NOT v_fresh THEN @schema@.signal_refusal(r, p_options) END);
     RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'detail', v_why) END; -- clients show the detail
 END $$;
-
--- in_doubt_before(p_run_id) → what a new run after this one could do beside what is not settled: in_doubt() of it; and of all
--- earlier runs of the submission what undoes an effect and is not settled, and the effects that are to be undone. NULL: nothing.
-CREATE OR REPLACE FUNCTION @schema@.in_doubt_before(p_run_id uuid) RETURNS text[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT array_agg(DISTINCT d.id ORDER BY d.id) FROM (
-        SELECT unnest(@schema@.in_doubt(p_run_id))
-        UNION ALL
-        SELECT coalesce(u.operation_id, o.operation_id)
-          FROM @schema@.agent_runs r
-         CROSS JOIN LATERAL @schema@.operations_of_chain(r.first_run_id) o
-          LEFT JOIN @schema@.tool_operations u ON u.compensates = o.operation_id AND u.detached
-                                              AND u.status IN ('prepared', 'dispatching', 'unknown')
-         WHERE r.run_id = p_run_id AND o.run_id <> p_run_id AND o.status = 'succeeded'
-           AND (u.operation_id IS NOT NULL OR @schema@.is_to_be_undone(o))) d(id));
-END $$;

@@ -20,12 +20,6 @@ LANGUAGE sql STABLE AS $$
     SELECT array_agg(f.task_id ORDER BY f.task_id) FROM family f
 $$;
 
-CREATE OR REPLACE FUNCTION @schema@.is_erased(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.run_data d WHERE d.run_id = p_run_id AND d.erased_at IS NOT NULL);
-END $$;
-
 -- erase_runs: overwrites the payloads of locked runs, except an output that is an entity's state. Internal.
 CREATE OR REPLACE FUNCTION @schema@.erase_runs(p_runs uuid[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$

@@ -1,26 +1,3 @@
--- lock_chain_runs: locks the tasks, leases and runs of these chains without waiting. Returns the chains that are completely
--- locked. Internal.
-CREATE OR REPLACE FUNCTION @schema@.lock_chain_runs(p_chains uuid[]) RETURNS uuid[]
-LANGUAGE plpgsql VOLATILE AS $$
-BEGIN
-    -- Separate statements: the task's lock fixes the set of runs, and a run's lock fixes its set of operations.
-    p_chains := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_chains) AND r.run_id = r.first_run_id
-        AND EXISTS (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id FOR UPDATE SKIP LOCKED));
-    RETURN ARRAY(SELECT r.first_run_id FROM @schema@.runs_of_chains(p_chains) r GROUP BY 1 HAVING bool_and(
-        EXISTS (SELECT FROM @schema@.worker_leases l WHERE l.run_id = r.run_id FOR UPDATE SKIP LOCKED)
-        AND EXISTS (SELECT FROM @schema@.agent_runs x WHERE x.run_id = r.run_id FOR UPDATE SKIP LOCKED)));
-END $$;
-
--- lock_chains: the same, and their operations. Internal.
-CREATE OR REPLACE FUNCTION @schema@.lock_chains(p_chains uuid[]) RETURNS uuid[]
-LANGUAGE plpgsql VOLATILE AS $$
-BEGIN
-    p_chains := @schema@.lock_chain_runs(p_chains);
-    RETURN ARRAY(SELECT unnest(p_chains) EXCEPT
-        SELECT c.id FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) o
-         WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations x WHERE x.operation_id = o.operation_id FOR UPDATE SKIP LOCKED));
-END $$;
-
 -- delete_chains: deletes locked chains and returns the number of runs. Internal.
 CREATE OR REPLACE FUNCTION @schema@.delete_chains(p_chains uuid[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$

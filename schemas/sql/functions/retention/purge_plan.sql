@@ -1,12 +1,5 @@
 -- Which retry chains can be purged. A chain is named by its first run. OFFSET 0 forces lookups by key.
 
-CREATE OR REPLACE FUNCTION @schema@.runs_of_chains(p_chains uuid[]) RETURNS SETOF @schema@.agent_runs
-LANGUAGE sql STABLE AS $$
-    SELECT r.* FROM unnest(p_chains) AS c(id)
-     CROSS JOIN LATERAL @schema@.chain_of(c.id) AS h(run_id)
-     CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = h.run_id OFFSET 0) r
-$$;
-
 -- chain_blockers: for each chain that exists, why it must stay (active, recent, rule, unsettled, stopped, state, signals), or NULL.
 -- p_before applies unless a retention rule matches the chain's last run.
 CREATE OR REPLACE FUNCTION @schema@.chain_blockers(p_chains uuid[], p_before timestamptz)

@@ -2,20 +2,6 @@
 -- The evidence of a step's undo has "step_ended" once the step has a recorded outcome, and "step_interrupted" if an
 -- attempt had none.
 
--- is_step_undo: returns whether the operation o is an undo that was registered before its step began.
-CREATE OR REPLACE FUNCTION @schema@.is_step_undo(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE sql IMMUTABLE AS $$
-    SELECT o.tool_name = 'holdfast.undo' AND o.adopted_from IS NULL AND NOT o.declaration ?| '{call,after}'
-$$;
-
--- has_evidence: returns whether an operation has evidence of this kind.
-CREATE OR REPLACE FUNCTION @schema@.has_evidence(p_operation_id text, p_kind text) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.operation_evidence evidence
-                   WHERE evidence.operation_id = p_operation_id AND evidence.kind = p_kind);
-END $$;
-
 -- is_unconfirmed: returns whether o is the undo of a step, and an attempt of that step may have left a request behind.
 CREATE OR REPLACE FUNCTION @schema@.is_unconfirmed(o @schema@.tool_operations) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$

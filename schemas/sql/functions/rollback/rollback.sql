@@ -5,39 +5,6 @@
 -- at any depth. docs/internals/rollback.md follows an example through these functions.
 -- In a parameter p_chains, the rollback's own chain comes first. A parameter o is an operation.
 
--- child_link: returns the chain of the child that an operation started, if that child belongs to the family.
--- Spawned and detached children are independent. Of a child that has continued as new, only the last link counts,
--- because continuing makes a link's effects final. So does applying an atomic event.
-CREATE OR REPLACE FUNCTION @schema@.child_link(p_operation_id text) RETURNS SETOF uuid
-LANGUAGE sql STABLE AS $$
-    SELECT (SELECT @schema@.last_link(run.first_run_id) FROM @schema@.agent_runs run WHERE run.run_id = child.run_id)
-    FROM (SELECT * FROM @schema@.tool_operations op WHERE op.operation_id = p_operation_id OFFSET 0) starter
-    CROSS JOIN LATERAL (SELECT started.run_id FROM @schema@.child_runs started
-                        WHERE started.operation_id = starter.operation_id OFFSET 0) child
-    WHERE starter.tool_name = 'holdfast.task' AND NOT starter.detached AND NOT @schema@.is_spawn(starter.declaration)
-      AND CASE WHEN @schema@.is_event(starter.tool_name, starter.declaration)
-               THEN NOT @schema@.chain_has_succeeded(child.run_id) ELSE true END
-$$;
-
--- child_links: returns the chains directly below a chain, each with the operation that started it.
-CREATE OR REPLACE FUNCTION @schema@.child_links(p_chain uuid) RETURNS TABLE (operation_id text, child uuid)
-LANGUAGE sql STABLE AS $$
-    SELECT op.operation_id, link.child
-    FROM @schema@.operations_of_chain(p_chain) op, @schema@.child_link(op.operation_id) AS link(child)
-    WHERE op.tool_name = 'holdfast.task'
-$$;
-
--- chain_family: returns the family of a run: its own chain, and all chains below it.
-CREATE OR REPLACE FUNCTION @schema@.chain_family(p_run_id uuid) RETURNS uuid[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN ARRAY(WITH RECURSIVE family(chain) AS (
-                     SELECT run.first_run_id FROM @schema@.agent_runs run WHERE run.run_id = p_run_id
-                     UNION
-                     SELECT link.child FROM family parent, @schema@.child_links(parent.chain) link)
-                 SELECT member.chain FROM family member);
-END $$;
-
 -- rollback_chains: returns the chains that a rollback of the run covers, its own first. That is the whole family,
 -- without the children that a running task has started since it requested the rollback.
 CREATE OR REPLACE FUNCTION @schema@.rollback_chains(p_run_id uuid) RETURNS uuid[]
@@ -55,26 +22,6 @@ BEGIN
                                    WHERE starter.operation_id = link.operation_id) <= v_limit);
 END $$;
 
--- rollback_operations: returns the operations that a rollback of these chains covers, and their compensations.
-CREATE OR REPLACE FUNCTION @schema@.rollback_operations(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
-LANGUAGE sql STABLE AS $$
-    SELECT op.* FROM unnest(p_chains) AS covered(id), @schema@.operations_of_chain(covered.id) op
-    WHERE op.tool_name <> 'holdfast.rollback'
-      AND (covered.id <> p_chains[1] OR op.compensates IS NOT NULL
-           OR op.created_at <= (SELECT @schema@.rollback_limit(p_chains[1])))
-$$;
-
--- parent_operations: returns the operations that started a run of this chain as a child, unless spawned or detached.
-CREATE OR REPLACE FUNCTION @schema@.parent_operations(p_chain uuid) RETURNS SETOF @schema@.tool_operations
-LANGUAGE sql STABLE AS $$
-    SELECT starter.* FROM @schema@.chain_of(p_chain) AS member(run_id)
-    CROSS JOIN LATERAL (SELECT started.operation_id FROM @schema@.child_runs started
-                        WHERE started.run_id = member.run_id OFFSET 0) child
-    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations op
-                        WHERE op.operation_id = child.operation_id OFFSET 0) starter
-    WHERE NOT starter.detached AND NOT @schema@.is_spawn(starter.declaration)
-$$;
-
 -- chain_ancestry: returns the chain of a run, and all chains above it.
 CREATE OR REPLACE FUNCTION @schema@.chain_ancestry(p_run_id uuid) RETURNS SETOF uuid
 LANGUAGE sql STABLE AS $$
@@ -85,25 +32,6 @@ LANGUAGE sql STABLE AS $$
         FROM above child, @schema@.parent_operations(child.chain) starter)
     SELECT ancestor.chain FROM above ancestor
 $$;
-
--- rollback_covers: returns whether a rollback of the chain p_root would cover a run. It agrees with rollback_chains(),
--- but reads only upwards from the run.
-CREATE OR REPLACE FUNCTION @schema@.rollback_covers(p_root uuid, p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_limit timestamptz := @schema@.rollback_limit(p_root);
-BEGIN
-    RETURN p_root IN (
-        WITH RECURSIVE above(chain) AS (
-            SELECT run.first_run_id FROM @schema@.agent_runs run WHERE run.run_id = p_run_id
-            UNION
-            SELECT parent.chain
-            FROM above child, @schema@.parent_operations(child.chain) starter,
-                 @schema@.sending_chain(starter.operation_id) AS parent(chain)
-            WHERE child.chain IN (SELECT @schema@.child_link(starter.operation_id))
-              AND (parent.chain <> p_root OR starter.created_at <= v_limit))
-        SELECT ancestor.chain FROM above ancestor);
-END $$;
 
 -- rolling_back: returns whether an unfinished rollback, of the run's own chain or of one above it, covers the run.
 CREATE OR REPLACE FUNCTION @schema@.rolling_back(p_run_id uuid) RETURNS boolean
@@ -137,63 +65,6 @@ BEGIN
                    WHERE evidence.operation_id = p_operation_id AND evidence.kind = 'rollback'
                      AND evidence.at > p_since);
 END $$;
-
--- rollback_state: returns how far an operation of rollback_calls() is from being undone.
---   unsettled  its outcome is not known yet
---   pending    it will be compensated
---   undoing    it is being compensated
---   failed     its compensation has failed, and an operator must decide
---   undone     its effect is gone
---   kept       nothing will undo it
-CREATE OR REPLACE FUNCTION @schema@.rollback_state(o @schema@.tool_operations) RETURNS text
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_effect record; -- what the operations with the same effect show together
-BEGIN
-    IF o.tool_name = 'holdfast.task'
-       AND (o.status = 'succeeded' OR o.detached OR NOT @schema@.is_event(o.tool_name, o.declaration)) THEN
-        RETURN 'kept';
-    ELSIF o.status <> 'succeeded' THEN
-        RETURN 'unsettled';
-    ELSIF o.undo = 'compensate' AND 'succeeded' IN (SELECT compensation.status
-                                                    FROM @schema@.tool_operations compensation
-                                                    WHERE compensation.compensates = o.operation_id) THEN
-        RETURN 'undone'; -- the usual case, without a search of the chain
-    END IF;
-    SELECT bool_or(same.undo_state = 'gone') AS gone, bool_or(same.undo_state = 'stands') AS stands,
-           bool_or(@schema@.undo_is_open(same)) AS open, bool_or(@schema@.is_to_be_undone(same)) AS due,
-           min((SELECT compensation.id FROM @schema@.live_compensations(same) AS compensation(id) LIMIT 1)) AS undo
-    INTO v_effect FROM @schema@.same_effect(o) same;
-    RETURN CASE WHEN v_effect.gone OR (SELECT compensation.status = 'succeeded'
-                                       FROM @schema@.tool_operations compensation
-                                       WHERE compensation.operation_id = v_effect.undo) THEN 'undone'
-                WHEN v_effect.open THEN 'failed'
-                WHEN v_effect.due OR v_effect.undo IS NOT NULL THEN 'undoing'
-                WHEN v_effect.stands OR coalesce(o.declaration ->> 'compensate_tool', '') = '' THEN 'kept'
-                ELSE 'pending' END;
-END $$;
-
--- is_rollback_effect: returns whether an operation of these chains has, or may have, an effect of its own. It is then
--- a call, an event, an independent child or the undo of a step. An adopted operation counts only if an operator let it
--- take over an effect from outside these chains.
-CREATE OR REPLACE FUNCTION @schema@.is_rollback_effect(o @schema@.tool_operations, p_chains uuid[]) RETURNS boolean
-LANGUAGE sql STABLE AS $$
-    SELECT (o.adopted_from IS NULL
-            OR (o.approval = 'approved' AND (@schema@.sending_chain(o.adopted_from) = ANY (p_chains)) IS NOT TRUE))
-      AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
-      AND (o.status IN ('succeeded', 'dispatching') OR (o.status = 'unknown' AND o.attempts > o.attempts_not_sent))
-      AND (o.tool_name <> 'holdfast.task' OR o.detached OR @schema@.is_spawn(o.declaration)
-           OR @schema@.is_event(o.tool_name, o.declaration))
-$$;
-
--- rollback_effects: returns one operation for each effect in these chains. For an effect that several runs share, that
--- is the operation that was sent, or else the one that took it over from another task.
-CREATE OR REPLACE FUNCTION @schema@.rollback_effects(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
-LANGUAGE sql STABLE AS $$
-    SELECT DISTINCT ON (op.tool_name, op.external_key) op.* FROM @schema@.rollback_operations(p_chains) op
-    WHERE @schema@.is_rollback_effect(op, p_chains)
-    ORDER BY op.tool_name, op.external_key, op.status <> 'succeeded', op.created_at
-$$;
 
 -- rollback_time: returns the time by which a rollback orders an effect.
 CREATE OR REPLACE FUNCTION @schema@.rollback_time(o @schema@.tool_operations) RETURNS timestamptz
@@ -409,58 +280,6 @@ BEGIN
                     AND NOT @schema@.follows_divergence(ended.run_id) AND NOT @schema@.builds_on_success(ended.run_id)
                     AND NOT @schema@.omits_undos(ended.run_id) END;
     RETURN FOUND;
-END $$;
-
--- undone_before_retry: returns whether the undone effect o was undone before the last run of its chain began.
-CREATE OR REPLACE FUNCTION @schema@.undone_before_retry(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_last_run uuid := @schema@.last_of_chain(@schema@.sending_chain(o.operation_id));
-BEGIN
-    IF v_last_run = o.run_id OR EXISTS (SELECT FROM @schema@.moved_names(o.operation_id)) THEN
-        RETURN false;
-    END IF;
-    RETURN ((SELECT max(evidence.at) FROM @schema@.operation_evidence evidence
-             WHERE evidence.operation_id
-                   = ANY (o.operation_id || ARRAY(SELECT undo_op.operation_id FROM @schema@.call_undo(o) undo_op)))
-            < (SELECT run.created_at FROM @schema@.agent_runs run WHERE run.run_id = v_last_run)) IS TRUE;
-END $$;
-
--- undone_among: returns those of these effects that are undone, under each name that a task of these chains has for
--- them. It adds the operations that started a child with such an effect somewhere below it.
--- p_recent leaves out the effects that a retry has already had to repeat.
-CREATE OR REPLACE FUNCTION @schema@.undone_among(p_effects text[], p_chains uuid[], p_recent boolean) RETURNS text[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN ARRAY(
-        WITH RECURSIVE undone(operation_id, run_id) AS (
-            SELECT same.operation_id, same.run_id FROM unnest(p_effects) AS given(id)
-            CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations op
-                                WHERE op.operation_id = given.id OFFSET 0) effect
-            CROSS JOIN LATERAL (SELECT effect.operation_id, effect.run_id
-                                UNION ALL
-                                SELECT adopter.operation_id, adopter.run_id
-                                FROM @schema@.moved_names(effect.operation_id) adopter
-                                WHERE @schema@.sending_chain(adopter.operation_id) = ANY (p_chains)) same
-            WHERE CASE WHEN @schema@.rollback_state(effect) = 'undone'
-                            OR EXISTS (SELECT FROM @schema@.call_undo(effect) undo_op
-                                       WHERE @schema@.rollback_state(undo_op) = 'undone')
-                       THEN NOT (p_recent AND @schema@.undone_before_retry(effect)) END
-            UNION
-            SELECT starter.operation_id, starter.run_id FROM undone below
-            CROSS JOIN LATERAL (SELECT run.first_run_id FROM @schema@.agent_runs run
-                                WHERE run.run_id = below.run_id OFFSET 0) child
-            CROSS JOIN LATERAL @schema@.parent_operations(child.first_run_id) starter
-            WHERE child.first_run_id <> p_chains[1])
-        SELECT op.operation_id FROM undone op);
-END $$;
-
--- undone_operations: returns the operations of these chains whose work is undone; see undone_among().
-CREATE OR REPLACE FUNCTION @schema@.undone_operations(p_chains uuid[], p_recent boolean DEFAULT false) RETURNS text[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN @schema@.undone_among(ARRAY(SELECT effect.operation_id FROM @schema@.rollback_effects(p_chains) effect),
-                                 p_chains, p_recent);
 END $$;
 
 -- rewind_undone: makes the next retry of a locked chain repeat these steps. For a chain that has requested a rollback,

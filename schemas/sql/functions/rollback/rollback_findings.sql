@@ -158,21 +158,3 @@ BEGIN
                  FROM @schema@.planned_chains planned
                  WHERE planned.run_id = p_run_id AND planned.position = v_plan.position AND v_plan.waiting);
 END $$;
-
--- plan_is_sending: returns whether new work must wait for a wide rollback; see sending_undos(). p_recent says whether
--- the rollback has advanced in the last minute.
-CREATE OR REPLACE FUNCTION @schema@.plan_is_sending(p_run_id uuid, p_recent boolean) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_plan @schema@.rollback_plans := (SELECT plan_row FROM @schema@.rollback_plans plan_row
-                                       WHERE plan_row.run_id = p_run_id);
-BEGIN
-    IF (v_plan.stage IN ('wait', 'undo', 'close') AND v_plan.ended_at IS NULL AND NOT v_plan.has_undos) IS NOT TRUE THEN
-        RETURN true;
-    END IF;
-    RETURN p_recent AND NOT EXISTS (
-        SELECT FROM (SELECT * FROM @schema@.tool_operations op WHERE op.operation_id = v_plan.waits_for
-                     UNION ALL
-                     SELECT * FROM @schema@.tool_operations op WHERE op.compensates = v_plan.waits_for) blocker
-        WHERE @schema@.stalls_rollback(blocker));
-END $$;

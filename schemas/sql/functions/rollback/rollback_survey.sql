@@ -1,11 +1,6 @@
 -- The stages of a wide rollback that read its family, a page at a time. See rollback_plans.sql. Internal.
 -- Among the parameters, p is the plan, c one of its chains, e one of its effects, and o an operation.
 
--- rollback_page: returns how many chains, operations or effects one follow-up reads.
-CREATE OR REPLACE FUNCTION @schema@.rollback_page() RETURNS integer
-LANGUAGE sql IMMUTABLE
-RETURN 64;
-
 -- is_planned_chain: returns whether the plan of a run's rollback lists a chain.
 CREATE OR REPLACE FUNCTION @schema@.is_planned_chain(p_run_id uuid, p_chain uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$

@@ -15,83 +15,6 @@ RETURN CASE WHEN p_step ~ '^[A-Za-z0-9_.:-]{1,59}$' THEN p_step || '.undo'
             ELSE left(regexp_replace(p_step || '.undo', '[^A-Za-z0-9_.:-]', '_', 'g'), 39)
                  || '-' || left(encode(sha256(convert_to(p_step || '.undo', 'UTF8')), 'hex'), 24) END;
 
--- rollback_entries: returns the undos or the requests of a chain. The list of both tools matches their partial index.
-CREATE OR REPLACE FUNCTION @schema@.rollback_entries(p_chain uuid, p_tool text) RETURNS SETOF @schema@.tool_operations
-LANGUAGE sql STABLE AS $$
-    SELECT entry.* FROM @schema@.chain_of(p_chain) AS member(run_id)
-    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations op
-                        WHERE op.run_id = member.run_id AND op.tool_name = p_tool
-                          AND op.tool_name IN ('holdfast.undo', 'holdfast.rollback') OFFSET 0) entry
-$$;
-
--- has_undos: returns whether a run of this chain has registered an undo.
-CREATE OR REPLACE FUNCTION @schema@.has_undos(p_chain uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.rollback_entries(p_chain, 'holdfast.undo'));
-END $$;
-
--- any_has_undos: returns whether a run of any of these chains has registered an undo.
-CREATE OR REPLACE FUNCTION @schema@.any_has_undos(p_chains uuid[]) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN EXISTS (SELECT FROM unnest(p_chains) AS given(id) WHERE @schema@.has_undos(given.id));
-END $$;
-
--- stalls_rollback: returns whether an operation needs an operator or a lookup before a rollback can pass it.
-CREATE OR REPLACE FUNCTION @schema@.stalls_rollback(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN CASE o.status WHEN 'prepared' THEN o.approval = 'pending'
-                         WHEN 'unknown' THEN o.capability NOT IN ('idempotency_key', 'safe_to_repeat')
-                         ELSE o.undo_state IS NOT NULL AND @schema@.undo_is_open(o) END;
-END $$;
-
--- sending_undos: returns whether the run has an unfinished rollback of its own, for which new work must wait.
--- A parent's rollback does not count, because it can be waiting for a sibling that needs this run's concurrency key.
--- One without undos counts only while it advances by itself: release 0.3.0 waited for none, so a program may rely on
--- continuing beside one that is blocked.
-CREATE OR REPLACE FUNCTION @schema@.sending_undos(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_advanced_at timestamptz := (SELECT rollback_row.advanced_at FROM @schema@.rollbacks rollback_row
-                                  WHERE rollback_row.run_id = p_run_id AND rollback_row.ended_at IS NULL);
-    v_family      uuid[];
-BEGIN
-    IF v_advanced_at IS NULL THEN
-        RETURN false;
-    ELSIF @schema@.follows_plan(p_run_id) THEN
-        RETURN @schema@.plan_is_sending(p_run_id, v_advanced_at > statement_timestamp() - interval '1 minute');
-    END IF;
-    v_family := @schema@.chain_family(p_run_id);
-    IF @schema@.any_has_undos(v_family) THEN
-        RETURN true;
-    END IF;
-    RETURN v_advanced_at > statement_timestamp() - interval '1 minute'
-           AND NOT EXISTS (SELECT FROM @schema@.rollback_operations(v_family) op WHERE @schema@.stalls_rollback(op));
-END $$;
-
--- call_undo: returns the undo of the call o, if any. That is the one that a rollback has chosen, or else the one of the
--- latest run with this effect. If an undo failed and the effect stands, that of a later run takes over.
--- A corrected call has a higher version than its undo. A call that reuses the effect of another request may have an
--- undo that does not fit it, so that one comes last.
-CREATE OR REPLACE FUNCTION @schema@.call_undo(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN QUERY
-    SELECT undo_op.* FROM @schema@.same_effect(o) same
-    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations op
-                        WHERE op.run_id = same.run_id AND op.step_id = same.step_id || '.undo'
-                          AND op.effect_version <= same.effect_version
-                        ORDER BY op.effect_version DESC LIMIT 1) undo_op
-    WHERE undo_op.tool_name = 'holdfast.undo' AND @schema@.undoes_call(undo_op.declaration)
-    ORDER BY coalesce(undo_op.undo_state, 'stands') = 'stands',
-             EXISTS (SELECT FROM @schema@.tool_operations sent
-                     WHERE sent.operation_id = same.adopted_from
-                       AND (sent.tool_name, sent.request_digest) <> (same.tool_name, same.request_digest) OFFSET 0),
-             undo_op.created_at DESC LIMIT 1;
-END $$;
-
 -- is_part_of_undo: returns whether a call can be undone, or undoes another. A late attempt of such a call could reverse
 -- the work that follows it.
 CREATE OR REPLACE FUNCTION @schema@.is_part_of_undo(o @schema@.tool_operations) RETURNS boolean
@@ -100,13 +23,6 @@ BEGIN
     RETURN o.compensates IS NOT NULL OR coalesce(o.declaration ->> 'compensate_tool', '') <> ''
            OR EXISTS (SELECT FROM @schema@.call_undo(o));
 END $$;
-
--- undone_call: returns the call, in the same run, to which the undo o belongs. The undo of a step has none.
-CREATE OR REPLACE FUNCTION @schema@.undone_call(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
-LANGUAGE sql STABLE AS $$
-    SELECT * FROM @schema@.tool_operations op WHERE op.run_id = o.run_id AND op.step_id = o.declaration ->> 'call'
-    ORDER BY op.effect_version DESC LIMIT 1
-$$;
 
 -- effect_time: returns when the work of an operation began. New code and retries can register an undo later than that.
 -- Such an undo of a step names the operation that its step came after, and its place among those that did.
@@ -130,31 +46,6 @@ BEGIN
            + CASE WHEN FOUND THEN @schema@.effect_time(v_previous)
                   WHEN o.declaration ->> 'after' <> '' THEN o.created_at
                   ELSE (SELECT run.created_at FROM @schema@.agent_runs run WHERE run.run_id = v_chain) END;
-END $$;
-
--- is_bookkeeping: returns whether an operation is a request or the undo of a call. These are no effects of their own,
--- so a retry registers them again instead of adopting them.
-CREATE OR REPLACE FUNCTION @schema@.is_bookkeeping(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE sql IMMUTABLE AS $$
-    SELECT o.tool_name = 'holdfast.rollback' OR (o.tool_name = 'holdfast.undo' AND @schema@.undoes_call(o.declaration))
-$$;
-
--- rollback_requests: returns the requests of a chain that wait for the end of a rollback.
-CREATE OR REPLACE FUNCTION @schema@.rollback_requests(p_chain uuid) RETURNS SETOF @schema@.tool_operations
-LANGUAGE sql STABLE AS $$
-    SELECT * FROM @schema@.rollback_entries(p_chain, 'holdfast.rollback') request
-    WHERE request.status IN ('prepared', 'unknown')
-$$;
-
--- rollback_limit: returns the time up to which a rollback covers the chain's operations. That is infinity, unless a
--- running task has requested the rollback: such a task goes on to rely on what it starts after its request.
-CREATE OR REPLACE FUNCTION @schema@.rollback_limit(p_chain uuid) RETURNS timestamptz
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN coalesce(
-        (SELECT max(request.created_at) FROM @schema@.rollback_requests(p_chain) request
-         WHERE (SELECT run.status FROM @schema@.agent_runs run WHERE run.run_id = request.run_id) = 'running'),
-        'infinity');
 END $$;
 
 -- start_requested_rollbacks: starts the rollbacks of locked runs that have just registered a request. One that is in

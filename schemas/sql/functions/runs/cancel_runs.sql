@@ -51,39 +51,3 @@ BEGIN
     PERFORM @schema@.emit(p_t, h.run_ids, h.tenants, h.tasks, h.types, h.epochs, h.revisions, h.bodies);
     PERFORM @schema@.close_mailboxes(p_t, h.run_ids);
 END $$;
-
--- undo_is_open(o): a person has to say whether the effect is gone or stands (close_undo), and has not yet. What was to undo it
--- could not be registered, or its remote refused it, or a person took it back, and somebody may have undone it by other means;
--- or the remote accepted to cancel it, which proves nothing.
-CREATE OR REPLACE FUNCTION @schema@.undo_is_open(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF o.undo_state IS DISTINCT FROM 'registered' THEN
-        RETURN (o.undo_state = 'refused') IS TRUE;
-    END IF;
-    RETURN (SELECT bool_and(u.status IN ('failed_final', 'cancelled') OR (u.status = 'succeeded' AND o.undo = 'remote_cancel'))
-              FROM @schema@.tool_operations u
-             WHERE u.compensates = o.operation_id AND u.detached AND starts_with(u.step_id, o.step_id || '.' || o.undo)) IS TRUE;
-END $$;
-
--- is_to_be_undone(o): an effect that is to be compensated since its run was cancelled, and nothing has registered that yet; or
--- that a person has to decide about. Nobody may count on it, nor do it again beside it.
-CREATE OR REPLACE FUNCTION @schema@.is_to_be_undone(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE sql STABLE
-RETURN o.status = 'succeeded'
-       AND (coalesce(o.undo = 'compensate' AND o.undo_state = 'due', false) OR @schema@.undo_is_open(o));
-
--- in_doubt(p_run_id) → the operations of a run that may have been sent and are not settled; of a run that has ended also
--- those that are still to be sent (what undoes an effect outlives it), and the effects that are to be undone. NULL when there
--- is none.
-CREATE OR REPLACE FUNCTION @schema@.in_doubt(p_run_id uuid) RETURNS text[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (
-    SELECT array_agg(o.operation_id ORDER BY o.operation_id || '') FROM @schema@.tool_operations o
-    WHERE o.run_id = p_run_id
-      AND (o.status = 'dispatching' OR (o.status = 'unknown' AND o.attempts <> o.attempts_not_sent)
-           OR (((o.status IN ('prepared', 'unknown') AND o.detached) OR @schema@.is_to_be_undone(o))
-               AND EXISTS (SELECT FROM @schema@.agent_runs r
-                            WHERE r.run_id = p_run_id AND r.status NOT IN ('pending', 'running')))));
-END $$;

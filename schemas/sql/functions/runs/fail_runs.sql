@@ -85,13 +85,3 @@ BEGIN
                                    WHERE o.run_id = u.run_id AND o.status IN ('prepared', 'dispatching', 'unknown')
                                      AND NOT o.operation_id = ANY (coalesce(v_got, '{}'))));
 END $$;
-
--- final_failure: NULL for a run that has succeeded, whose stored failure is an error that it recovered from. Internal.
-CREATE OR REPLACE FUNCTION @schema@.final_failure(d @schema@.run_data) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF d.failure IS NULL THEN
-        RETURN NULL;
-    END IF;
-    RETURN (SELECT d.failure FROM @schema@.agent_runs r WHERE r.run_id = d.run_id AND r.status <> 'succeeded');
-END $$;

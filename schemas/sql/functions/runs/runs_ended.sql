@@ -1,0 +1,43 @@
+-- runs_ended: queues what the end of these locked runs means for parents, children and keys. True if it queued any. Internal.
+CREATE OR REPLACE FUNCTION @schema@.runs_ended(p_run_ids uuid[]) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_queued  boolean;
+    v_holders uuid[];
+    v_failed  uuid[];
+BEGIN
+    WITH unwaited AS (DELETE FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)),
+    freed AS (UPDATE @schema@.keyed_runs k
+              SET state = CASE WHEN (SELECT l.owner IS NULL AND l.lingering IS NULL FROM @schema@.worker_leases l WHERE l.run_id = k.run_id)
+                                    AND NOT EXISTS (SELECT FROM @schema@.child_runs c WHERE c.parent_run_id = k.run_id OFFSET 0)
+                                    AND (SELECT CASE WHEN r.status = 'succeeded' THEN true
+                                                     WHEN @schema@.is_wide_family(r.run_id) THEN false
+                                                     ELSE NOT @schema@.any_has_undos(@schema@.chain_family(r.run_id)) END
+                                         FROM @schema@.agent_runs r WHERE r.run_id = k.run_id)
+                               THEN 'ended' ELSE 'stopping' END
+              WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key),
+    flowing AS (SELECT f.run_id, f.state FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_run_ids) AND f.state NOT IN ('sharing', 'ended')),
+    failed AS (SELECT r.run_id FROM @schema@.agent_runs r
+               WHERE r.run_id = ANY (ARRAY(SELECT f.run_id FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_run_ids))) AND r.status <> 'succeeded'),
+    noted AS (INSERT INTO @schema@.flow_endings (run_id) SELECT f.run_id FROM flowing f),
+    queued AS (
+    INSERT INTO @schema@.followups (kind, subject, tenant_id)
+    SELECT DISTINCT 'admit_key', k.key, k.tenant_id FROM freed k
+    UNION ALL
+    SELECT 'settle_child', c.operation_id, split_part(c.operation_id, '/', 1) FROM @schema@.child_runs c WHERE c.run_id = ANY (p_run_ids)
+       AND c.run_id <> ALL (ARRAY(SELECT x.run_id FROM failed x))
+    UNION ALL
+    SELECT c.* FROM unnest(p_run_ids) AS u(id), @schema@.child_cancellations(u.id, '') c
+    RETURNING 1)
+    SELECT EXISTS (SELECT FROM queued) OR EXISTS (SELECT FROM flowing), ARRAY(SELECT f.run_id FROM flowing f WHERE f.state IN ('admitted', 'charged')),
+           ARRAY(SELECT x.run_id FROM failed x) INTO v_queued, v_holders, v_failed;
+    IF v_holders <> '{}' THEN
+        PERFORM @schema@.save_states(v_holders), @schema@.stop_keys(v_holders);
+    END IF;
+    IF v_failed <> '{}' THEN
+        -- A retry that ends before it is queued leaves its key stopped.
+        UPDATE @schema@.flow_stops s SET state = 'stopped' WHERE s.run_id = ANY (v_failed);
+        PERFORM @schema@.report_to_parents(v_failed);
+    END IF;
+    RETURN v_queued;
+END $$;
