@@ -53,7 +53,7 @@ OWN_GUARDS = (
           "only_an_operator_rolls_back_a_success_before_a_fresh_retry",
           "rollback_survey", "OR v_call.created_at <", "OR false AND v_call.created_at <"),
     guard("gate", "it ends on a history that may lack calls", "rollback", "nothing_happens_while_the_gate_is_closed",
-          "rollback_plans", "IF @schema@.explain_gate() IS NOT NULL THEN", "IF false THEN"),
+          "rollback_plans", "IF @schema@.gate_is_closed() THEN", "IF false THEN"),
     guard("survey_lock", "a child is read while a retry may be changing it", "wide_rollback",
           "the_survey_waits_for_a_locked_child",
           "rollback_survey", "@schema@.lock_chain_runs(ARRAY[c.chain]) = '{}'", "false"),

@@ -81,7 +81,7 @@ BEGIN
         RETURN @schema@.wait_reason('child', format('Step %s is waiting for child task %s.', o.step_id, coalesce(o.remote_id, 'creation')),
                                     'Inspect the child with holdfast show.');
     ELSIF o.tool_name = 'holdfast.rollback' THEN
-        RETURN coalesce(@schema@.rollback_obstacle(@schema@.waiting_chains(o.run_id)),
+        RETURN coalesce(@schema@.explain_rollback(o.run_id),
                         @schema@.wait_reason('compensation', 'The run is waiting for the rollback that it requested.'));
     ELSIF o.capability = 'none' AND (o.status = 'dispatching' OR o.attempts = o.attempts_not_sent) AND EXISTS (
               SELECT FROM @schema@.pod_reports x WHERE x.pod = @schema@.pod_of(o.dispatch_owner) AND x.expires_at > now() AND x.outages ? 'Kafka') THEN

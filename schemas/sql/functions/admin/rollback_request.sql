@@ -22,7 +22,7 @@ BEGIN
     RETURN (SELECT s.summary || jsonb_build_object(
                        'by', b.requested_by, 'reason', b.reason, 'started_at', b.started_at, 'ended_at', b.ended_at,
                        'waiting', CASE WHEN b.ended_at IS NULL AND NOT s.summary ? 'uncounted'
-                                       THEN @schema@.rollback_obstacle(@schema@.waiting_chains(b.run_id)) END)
+                                       THEN @schema@.explain_rollback(b.run_id) END)
             FROM @schema@.rollbacks b, @schema@.current_summary(b.run_id, b.since, b.ended_at, p_quick) AS s(summary)
             WHERE b.run_id = p_run_id);
 END $$;

@@ -103,3 +103,10 @@ BEGIN
     END;
 END
 $$;
+
+-- gate_is_closed: false on a standby, which cannot tell. It takes no lock, so it does not permit a claim.
+CREATE OR REPLACE FUNCTION @schema@.gate_is_closed() RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN coalesce(@schema@.gate_reason() <> 'not_primary', false);
+END $$;

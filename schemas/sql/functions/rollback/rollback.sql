@@ -127,26 +127,6 @@ BEGIN
     END LOOP;
 END $$;
 
--- explain_failed_undo: returns {reason, message, advice} for an effect whose compensation has failed, or could not be
--- registered.
-CREATE OR REPLACE FUNCTION @schema@.explain_failed_undo(p_operation_id text) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_effect @schema@.tool_operations := (SELECT op FROM @schema@.tool_operations op
-                                          WHERE op.operation_id = p_operation_id);
-BEGIN
-    RETURN @schema@.wait_reason('compensation_failed',
-        format('Operation %s could not be undone%s.', p_operation_id,
-               (SELECT ': ' || (evidence.detail ->> 'why') FROM @schema@.operation_evidence evidence
-                WHERE evidence.operation_id = p_operation_id AND evidence.kind = 'undo_refused'
-                  AND v_effect.undo_state = 'refused'
-                ORDER BY evidence.at DESC LIMIT 1)),
-        concat('Check the remote system, then use holdfast op undone with --gone or --stands.',
-               CASE WHEN v_effect.undo <> 'compensate' THEN NULL
-                    WHEN v_effect.undo_state = 'refused' THEN ' To send the compensation, use holdfast op compensate.'
-                    ELSE ' To send the compensation again, use holdfast rollback --resend.' END));
-END $$;
-
 -- delays_rollback: returns whether a rollback must wait for an operation, because it is unsettled or because its
 -- compensation is due or has failed. An independent child delays nothing.
 CREATE OR REPLACE FUNCTION @schema@.delays_rollback(o @schema@.tool_operations) RETURNS boolean
@@ -157,7 +137,11 @@ LANGUAGE sql STABLE AS $$
                 ELSE o.undo IS NOT NULL AND @schema@.is_to_be_undone(o) END
 $$;
 
--- rollback_obstacle: returns {reason, message, advice} if the rollback of these chains must wait, or else NULL.
+-- rollback_obstacle: why the rollback of these chains must wait, or NULL. Returns {reason} and the subject of that reason:
+--   open_task, executing_step, interrupted_step   task_id
+--   gate                                          nothing
+--   open_operations                               operation_ids
+--   failed_undo, lingering_attempt, due_undo      operation_id
 CREATE OR REPLACE FUNCTION @schema@.rollback_obstacle(p_chains uuid[]) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -170,38 +154,35 @@ BEGIN
       AND (run.first_run_id <> p_chains[1] OR @schema@.rollback_limit(p_chains[1]) = 'infinity')
     LIMIT 1;
     IF FOUND THEN
-        RETURN @schema@.wait_reason('child', format('Task %s has not ended.', v_task));
+        RETURN jsonb_build_object('reason', 'open_task', 'task_id', v_task);
     END IF;
     v_task := @schema@.executing_task(p_chains);
     IF v_task IS NOT NULL THEN
-        RETURN @schema@.wait_reason('step', format('A step of task %s may still be executing.', v_task));
+        RETURN jsonb_build_object('reason', 'executing_step', 'task_id', v_task);
     END IF;
     v_task := @schema@.interrupted_task(p_chains);
     IF v_task IS NOT NULL THEN
-        RETURN @schema@.wait_reason('step',
-            format('A step of task %s was interrupted, and its request may still arrive.', v_task),
-            'The undos are sent after pool.undo_delay_ms.');
+        RETURN jsonb_build_object('reason', 'interrupted_step', 'task_id', v_task);
+    ELSIF @schema@.gate_is_closed() THEN
+        RETURN '{"reason": "gate"}';
     END IF;
     SELECT array_agg(op.operation_id) FILTER (WHERE op.status <> 'succeeded') AS open,
            min(op.operation_id) FILTER (WHERE op.status = 'succeeded' AND @schema@.undo_is_open(op)) AS failed,
            min(op.operation_id) FILTER (WHERE op.status = 'succeeded') AS due
     INTO v_delays FROM @schema@.rollback_operations(p_chains) op
     WHERE @schema@.delays_rollback(op);
-    IF v_delays.open IS NULL
-       AND (SELECT true FROM @schema@.lingering_calls lingering ORDER BY lingering.operation_id LIMIT 1) THEN
+    IF v_delays.open IS NOT NULL THEN
+        RETURN jsonb_build_object('reason', 'open_operations', 'operation_ids', v_delays.open);
+    ELSIF v_delays.failed IS NOT NULL THEN
+        RETURN jsonb_build_object('reason', 'failed_undo', 'operation_id', v_delays.failed);
+    END IF;
+    IF (SELECT true FROM @schema@.lingering_calls lingering ORDER BY lingering.operation_id LIMIT 1) THEN
         SELECT op.operation_id INTO v_lingering FROM @schema@.rollback_operations(p_chains) op
         WHERE CASE WHEN @schema@.is_lingering(op.operation_id) THEN @schema@.is_part_of_undo(op) END LIMIT 1;
     END IF;
-    RETURN coalesce(@schema@.explain_gate(), CASE
-        WHEN v_delays.open IS NOT NULL THEN @schema@.explain_operations(v_delays.open)
-        WHEN v_delays.failed IS NOT NULL THEN @schema@.explain_failed_undo(v_delays.failed)
-        WHEN v_lingering IS NOT NULL THEN @schema@.wait_reason('operation',
-            format('An attempt of %s may still be executing.', v_lingering), 'Wait, or restart its worker.')
-        WHEN v_delays.due IS NOT NULL THEN @schema@.wait_reason('compensation',
-            format('The compensation of %s is due.', v_delays.due),
-            format('If it is not sent, start a pod that has the tool %s and the encryption keys.',
-                   (SELECT op.declaration ->> 'compensate_tool' FROM @schema@.tool_operations op
-                    WHERE op.operation_id = v_delays.due))) END);
+    RETURN CASE
+        WHEN v_lingering IS NOT NULL THEN jsonb_build_object('reason', 'lingering_attempt', 'operation_id', v_lingering)
+        WHEN v_delays.due IS NOT NULL THEN jsonb_build_object('reason', 'due_undo', 'operation_id', v_delays.due) END;
 END $$;
 
 -- describe_call: returns the entry of a summary for an operation of rollback_calls().

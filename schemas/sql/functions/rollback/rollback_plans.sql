@@ -204,7 +204,7 @@ DECLARE
                                          WHERE plan_row.run_id = p_run_id);
     v_plan   @schema@.rollback_plans := v_stored;
 BEGIN
-    IF @schema@.explain_gate() IS NOT NULL THEN
+    IF @schema@.gate_is_closed() THEN
         RETURN 'waiting';
     ELSIF v_plan.basis IS DISTINCT FROM @schema@.rollback_basis(p_run_id) THEN
         v_plan := @schema@.new_plan(p_run_id, v_plan.has_undos AND v_plan.ended_at IS NULL);

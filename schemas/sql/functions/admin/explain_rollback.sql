@@ -1,0 +1,58 @@
+-- The sentences that say why a rollback waits. Internal.
+
+-- explain_failed_undo: returns {reason, message, advice} for an effect whose compensation has failed, or could not be
+-- registered.
+CREATE OR REPLACE FUNCTION @schema@.explain_failed_undo(p_operation_id text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_effect @schema@.tool_operations := (SELECT op FROM @schema@.tool_operations op
+                                          WHERE op.operation_id = p_operation_id);
+BEGIN
+    RETURN @schema@.wait_reason('compensation_failed',
+        format('Operation %s could not be undone%s.', p_operation_id,
+               (SELECT ': ' || (evidence.detail ->> 'why') FROM @schema@.operation_evidence evidence
+                WHERE evidence.operation_id = p_operation_id AND evidence.kind = 'undo_refused'
+                  AND v_effect.undo_state = 'refused'
+                ORDER BY evidence.at DESC LIMIT 1)),
+        concat('Check the remote system, then use holdfast op undone with --gone or --stands.',
+               CASE WHEN v_effect.undo <> 'compensate' THEN NULL
+                    WHEN v_effect.undo_state = 'refused' THEN ' To send the compensation, use holdfast op compensate.'
+                    ELSE ' To send the compensation again, use holdfast rollback --resend.' END));
+END $$;
+
+-- explain_rollback: returns {reason, message, advice} if the rollback of this run waits, or else NULL.
+CREATE OR REPLACE FUNCTION @schema@.explain_rollback(p_run_id uuid) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_obstacle  jsonb := @schema@.rollback_obstacle(@schema@.waiting_chains(p_run_id));
+    v_task      text := v_obstacle ->> 'task_id';
+    v_operation text := v_obstacle ->> 'operation_id';
+BEGIN
+    IF v_obstacle IS NULL THEN
+        RETURN NULL;
+    END IF;
+    CASE v_obstacle ->> 'reason'
+    WHEN 'open_task' THEN
+        RETURN @schema@.wait_reason('child', format('Task %s has not ended.', v_task));
+    WHEN 'executing_step' THEN
+        RETURN @schema@.wait_reason('step', format('A step of task %s may still be executing.', v_task));
+    WHEN 'interrupted_step' THEN
+        RETURN @schema@.wait_reason('step',
+            format('A step of task %s was interrupted, and its request may still arrive.', v_task),
+            'The undos are sent after pool.undo_delay_ms.');
+    WHEN 'gate' THEN
+        RETURN @schema@.explain_gate();
+    WHEN 'open_operations' THEN
+        RETURN @schema@.explain_operations(ARRAY(SELECT jsonb_array_elements_text(v_obstacle -> 'operation_ids')));
+    WHEN 'failed_undo' THEN
+        RETURN @schema@.explain_failed_undo(v_operation);
+    WHEN 'lingering_attempt' THEN
+        RETURN @schema@.wait_reason('operation', format('An attempt of %s may still be executing.', v_operation),
+                                    'Wait, or restart its worker.');
+    WHEN 'due_undo' THEN
+        RETURN @schema@.wait_reason('compensation', format('The compensation of %s is due.', v_operation),
+            format('If it is not sent, start a pod that has the tool %s and the encryption keys.',
+                   (SELECT op.declaration ->> 'compensate_tool' FROM @schema@.tool_operations op
+                    WHERE op.operation_id = v_operation)));
+    END CASE;
+END $$;
