@@ -16,10 +16,9 @@ enum option_flags {
     DECLARED = 4,
     OVERALL = 8,
     SHOWN = 16,
-    SDK = 32, /* only scripts/sdk-tables reads these three */
+    SDK = 32, /* only scripts/sdk-tables reads these two */
     UNTYPED = 64,
-    UNMODELLED = 128,
-    DERIVED = 256, /* the preset is not shown, because defaults.c replaces it */
+    DERIVED = 128, /* the preset is not shown, because defaults.c replaces it */
     STORED = DECLARED | OVERALL | SHOWN
 };
 

@@ -5,8 +5,7 @@
  * stored also where it is the default. DERIVED: an unset option does not have the value in this
  * table, so the sentence states its default.
  *
- * SDK: scripts/sdk-tables declares it in each SDK, unless UNTYPED, and lets the test runners accept
- * it, unless UNMODELLED. */
+ * SDK: scripts/sdk-tables declares it in each SDK, unless UNTYPED. */
 /* clang-format off */
 
 NAMED(tool, kind, CHOICE, "http", 0, 0, "http|mcp|exec|worker", SHOWN, "How the tool is called")
@@ -52,7 +51,7 @@ NAMED(tool, key_scope, CHOICE, "run", 0, 0, "run|submission", DECLARED | SHOWN |
       "submission: a retried run reuses the key of an earlier operation whose outcome is unknown. Other operations get new keys")
 NAMED(tool, idempotency_header, TEXT, "Idempotency-Key", 0, 0, "", DECLARED, "Header that carries the key. Empty: no header")
 NAMED(tool, key_quoted, BOOL, "false", 0, 0, "", DECLARED, "Put the key in double quotes, as the IETF draft specifies")
-NAMED(tool, key_field, TEXT, "", 0, 0, "", DECLARED | SDK | UNMODELLED,
+NAMED(tool, key_field, TEXT, "", 0, 0, "", DECLARED | SDK,
       "JSON pointer at which the key is added to the request, such as /metadata/name. The field must not exist yet")
 NAMED(tool, key_length, INT, "0", 0, 51, "characters", DECLARED | SDK,
       "0: send the key itself (up to 200 characters). 16 or more: replace the key and operation ID with this many base32 characters of the key's HMAC-SHA-256")
@@ -135,11 +134,11 @@ NAMED(tool, key_rate_burst, INT, "0", 0, 1000000, "", OVERALL | SDK, "Requests o
 NAMED(tool, approval, CHOICE, "none", 0, 0, "none|required", DECLARED | SDK,
       "required: each call waits until an operator approves its request. Removing the setting does not end this; holdfast approval lift does")
 NAMED(tool, approval_timeout_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK, "A call that is not approved within this time fails. 0: no limit")
-NAMED(tool, budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK | UNMODELLED,
+NAMED(tool, budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK,
       "Calls beyond this [budget](tools.md#budgets) wait for approval. It is the key_budget of a tool that has key_by and no key_budget, and otherwise the total_budget. 0: none")
-NAMED(tool, total_budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK | UNMODELLED,
+NAMED(tool, total_budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK,
       "The budget of each tenant per budget_period_ms, whatever the keys. Only holdfast approval lift removes a tool's last budget. 0: none")
-NAMED(tool, key_budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK | UNMODELLED,
+NAMED(tool, key_budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK,
       "The budget of each value of key_by per budget_period_ms. 0: none")
 NAMED(tool, budget_of, TEXT, "", 0, 0, "", OVERALL | SDK, "JSON pointer to the amount in a request. Empty: each call counts budget_default, or one")
 NAMED(tool, budget_default, TEXT, "", 0, 0, "", OVERALL | SDK,
@@ -214,16 +213,16 @@ NAMED(handler, max_per_worker, INT, "0", 0, 100000, "", SDK, "Invocations that m
 NAMED(handler, rate_limit, INT, "0", 0, 1000000, "", SDK, "Invocations that may start per rate_period_ms across all pods. 0: no limit")
 NAMED(handler, rate_period_ms, INT, "1000", 1000, 86400000, "ms", SDK, "Period of rate_limit")
 NAMED(handler, rate_burst, INT, "0", 0, 1000000, "", SDK, "Invocations that may start at once after an idle time. 0: one second's worth, at least 1")
-NAMED(handler, key_by, TEXT, "", 0, 0, "", SDK | UNMODELLED,
+NAMED(handler, key_by, TEXT, "", 0, 0, "", SDK,
       "Selects the key for [flow control](flow-control.md#keys), such as /customer_id. Empty: all runs of a tenant have one key")
-NAMED(handler, ordered, BOOL, "false", 0, 0, "", SDK | UNMODELLED, "Runs of one key execute one at a time, in the order of their submission")
-NAMED(handler, stop_on_failure, BOOL, "false", 0, 0, "", SDK | UNMODELLED, "A run that fails for good stops its key until it is retried or skipped. Implies ordered")
-NAMED(handler, entity, BOOL, "false", 0, 0, "", SDK | UNTYPED | UNMODELLED, "Each run receives the output of its key's last successful run as its state. Implies stop_on_failure")
-NAMED(handler, key_concurrency, INT, "0", 0, 1000, "", SDK | UNMODELLED, "Runs of one key that may be in progress across all pods, including those that wait. 0: no limit")
+NAMED(handler, ordered, BOOL, "false", 0, 0, "", SDK, "Runs of one key execute one at a time, in the order of their submission")
+NAMED(handler, stop_on_failure, BOOL, "false", 0, 0, "", SDK, "A run that fails for good stops its key until it is retried or skipped. Implies ordered")
+NAMED(handler, entity, BOOL, "false", 0, 0, "", SDK | UNTYPED, "Each run receives the output of its key's last successful run as its state. Implies stop_on_failure")
+NAMED(handler, key_concurrency, INT, "0", 0, 1000, "", SDK, "Runs of one key that may be in progress across all pods, including those that wait. 0: no limit")
 NAMED(handler, key_rate_limit, INT, "0", 0, 1000000, "", SDK, "Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit")
 NAMED(handler, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", SDK, "Period of key_rate_limit")
 NAMED(handler, key_rate_burst, INT, "0", 0, 1000000, "", SDK, "Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1")
-NAMED(handler, debounce_ms, INT, "0", 0, 604800000, "ms", SDK | UNMODELLED, "Execute only the latest input of a key, once none has arrived for this long. Needs key_by, or ordered if all tasks share one key. 0: off")
+NAMED(handler, debounce_ms, INT, "0", 0, 604800000, "ms", SDK, "Execute only the latest input of a key, once none has arrived for this long. Needs key_by, or ordered if all tasks share one key. 0: off")
 NAMED(handler, debounce_max_ms, INT, "0", 0, 604800000, "ms", SDK, "Longest wait for such a quiet period. 0: ten times debounce_ms")
 NAMED(handler, batch_size, INT, "0", 0, 1000, "", SDK | UNTYPED, "Execute up to this many inputs of a key in one run. 0: off")
 NAMED(handler, batch_wait_ms, INT, "1000", 0, 86400000, "ms", SDK, "Longest wait for a batch to fill")

@@ -389,7 +389,7 @@ def test_so_does_a_budget(app, make, model):
     tools = FunctionToolset([Tool(lambda: "wired", name="wire")])
     make({"tools": {"bank.wier": {"budget": 3}}}, toolsets=[DynamicToolset(lambda ctx: tools, id="bank")])
     model.script("go", {"calls": [["c1", "wire", {}]]})
-    assert 'a budget for "bank.wier"' in failure(Runner(app, ignore_options=["budget"]).start("ask"))["detail"]
+    assert 'a budget for "bank.wier"' in failure(Runner(app).start("ask"))["detail"]
 
 
 def test_a_budget_makes_a_read_only_tool_a_call_and_its_recorded_steps_replay(llm, model):
@@ -399,7 +399,7 @@ def test_a_budget_makes_a_read_only_tool_a_call_and_its_recorded_steps_replay(ll
     reads = []
     model.script("go", {"calls": [["c1", "read", {}]]})
     model.script("again", {"calls": [["c2", "read", {}]]})
-    runner = Runner(version({}), ignore_options=["budget"])
+    runner = Runner(version({}))
     run = runner.start("ask")
     deploy(runner, run, limited := version({"read": {"budget": 3}}))
     run.signal("next")

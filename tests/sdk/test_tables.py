@@ -37,7 +37,7 @@ def test_an_sdk_declares_every_option(language, section, kind):
     assert [name for name in names if not re.search(forms[name], declared)] == OTHER_FORMS.get((language, section), [])
 
 
-def test_a_new_row_is_reported_and_reaches_every_sdk_and_runner(tmp_path):
+def test_a_new_row_is_reported_and_reaches_every_sdk(tmp_path):
     for folder in ("config", "sdk/go", "sdk/java/src", "sdk/python/src", "sdk/typescript/src", "scripts"):
         shutil.copytree(ROOT / folder, tmp_path / folder)
     (tmp_path / "tests").symlink_to(ROOT / "tests")
@@ -46,5 +46,5 @@ def test_a_new_row_is_reported_and_reaches_every_sdk_and_runner(tmp_path):
     script = tmp_path / "scripts/sdk-tables"
     assert subprocess.run([script, "--check"], check=False).returncode == 1
     written = subprocess.check_output([script], text=True).split()[1::2]
-    assert [name.split("/")[1] for name in written] == sorted(["go", "java", "python", "typescript"] * 2)
+    assert [name.split("/")[1] for name in written] == ["go", "java", "python", "typescript"]
     assert all(re.search("nap_ms|napMs", (tmp_path / name).read_text()) for name in written)

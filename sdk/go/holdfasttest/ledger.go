@@ -242,7 +242,6 @@ func (t *task) dispatch(call *Call) {
 	if !registered && r.tools[call.Tool] == nil {
 		panic(fmt.Sprintf("holdfasttest: the app has no tool %q; supply it with holdfasttest.Replace", call.Tool))
 	}
-	r.checkOptions("tool", call.Tool, options)
 	safe := fmt.Sprint(options["capability"]) == "safe_to_repeat"
 	repeatable := safe || fmt.Sprint(options["capability"]) == "idempotency_key"
 	inDoubt := false

@@ -1,4 +1,4 @@
-// Which options of tasks and tools the runner accepts, and the request of a compensation.
+// The options that the runner does not model, and the request of a compensation.
 
 package holdfasttest
 
@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,29 +19,8 @@ import (
 // The runner panics with an error that wraps it.
 var ErrNotModelled = errors.New("the test runner does not model the option")
 
-// Each of these is modelled, cannot change a result, or is refused at the point where it would.
-var accepted = map[string][]string{
-	// BEGIN scripts/sdk-tables: accepted
-	"task": strings.Fields(`
-		max_in_flight max_concurrency max_per_worker rate_limit rate_period_ms rate_burst key_rate_limit
-		key_rate_period_ms key_rate_burst debounce_max_ms batch_size batch_wait_ms timeout_ms max_attempts
-		on_failure hook_on_cancel schedule schedule_time_zone schedule_input schedule_name schedule_renamed_from
-		schedule_tenant schedule_missed schedule_overlap schedule_expire_ms schedule_jitter_ms retry_ms
-		retry_max_ms signals on_diverged rollback_on mask
-	`),
-	"tool": strings.Fields(`
-		capability max_attempts hold_on_failure retention_ms fixed_retention scope key_scope key_length
-		key_secret_env key_secret_file notice replays_errors query_url poll_max_ms job_timeout_ms lookup query
-		query_found query_absent state state_succeeded state_failed absent_is_final_after_ms escalate_after_ms
-		tag owner owner_is spec spec_is timeout_ms max_response_bytes max_in_flight max_in_flight_total
-		rate_per_s rate_burst key_by key_rate_limit key_rate_period_ms key_rate_burst approval
-		approval_timeout_ms budget_of budget_default budget_of_result budget_period_ms on_cancel compensate_tool
-		compensate_request remote_id remote_cancel_tool remote_cancel_request result_schema allow_private mask
-	`),
-	// END scripts/sdk-tables
-}
-
-var ofEntities = []string{"entity", "key_by", "ordered", "stop_on_failure"}
+// With these, one run of a task can delay or replace another.
+var queueing = []string{"debounce_ms", "stop_on_failure", "ordered", "key_concurrency"}
 
 const defaultCompensation = `{"operation_id":{"$ref":"/operation_id"},"key":{"$ref":"/key"},` +
 	`"remote_id":{"$ref":"/remote_id"},"result":{"$ref":"/result"}}`
@@ -57,11 +35,13 @@ func (r *Runner) refuse(kind, name, option, context string) {
 	}
 }
 
-func (r *Runner) checkOptions(kind, name string, options wire.Options) {
-	for _, option := range slices.Sorted(maps.Keys(options)) {
-		if !slices.Contains(accepted[kind], option) && (options["entity"] != true || !slices.Contains(ofEntities, option)) {
-			r.refuse(kind, name, option, "")
-		}
+// checkQueue refuses a new run that an earlier run of its task could affect.
+func (r *Runner) checkQueue(handler string, options wire.Options) {
+	i := slices.IndexFunc(queueing, func(option string) bool { return options[option] == true || number(options, option, 0) > 0 })
+	if i >= 0 && options["entity"] != true && slices.ContainsFunc(r.tasks, func(t *task) bool {
+		return t.handler == handler && (t.status != "succeeded" || queueing[i] == "debounce_ms")
+	}) {
+		r.refuse("task", handler, queueing[i], " (it matters because the task has an earlier run)")
 	}
 }
 

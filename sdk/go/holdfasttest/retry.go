@@ -15,7 +15,8 @@ import (
 	"holdfast.local/holdfast/internal/wire"
 )
 
-// Retry continues an ended task from its recorded steps, like "holdfast retry".
+// Retry continues an ended task from its recorded steps. It panics with [ErrNotModelled] if that goes back to before
+// a consumed signal, for which "holdfast retry" needs a decision.
 func (t *task) Retry() { t.retry(nil) }
 
 // RetryFrom is Retry, except that this step and all later work are executed again.
@@ -83,11 +84,27 @@ func (t *task) restart(steps []string) {
 		}
 	}
 	t.rewind(steps, t.status == "cancelled")
+	for _, member := range t.family() {
+		member.checkSignals()
+	}
 	t.begin()
 	t.joinKey()
 	if name := t.standingStep(); name != "" && isPlain {
 		detail := fmt.Sprintf("%q was not undone; retry from that step to repeat it", name)
 		t.end("failed", jsonvalue.Must(map[string]string{"reason": "step_not_undone", "detail": detail}))
+	}
+}
+
+// checkSignals refuses a retry that does not keep a signal which the function has received.
+func (t *task) checkSignals() {
+	_, kept := t.lastReplay()
+	for _, row := range t.journal {
+		for _, e := range row.Entries {
+			if signal, ok := strings.CutPrefix(e.Name, "$signal:"); ok && e.Type == "done" && e.Error == "" && !kept[e.Name] {
+				t.runner.refuse("task", t.handler, "reuse_signals",
+					fmt.Sprintf(" (the retry goes back to before the signal %q, and would then wait for a new one)", signal))
+			}
+		}
 	}
 }
 

@@ -164,7 +164,7 @@ func (r *Runner) create(handler string, input json.RawMessage, id string, maxAtt
 	if !ok && r.children[handler] == nil {
 		panic(fmt.Sprintf("holdfasttest: the app has no task %q; supply it with holdfasttest.ReplaceTask", handler))
 	}
-	r.checkOptions("task", handler, options)
+	r.checkQueue(handler, options)
 	t := &task{
 		runner: r, id: id, handler: handler, options: options, input: input, kafkaRecord: record, consumed: map[string]bool{},
 		maxAttempts: cmp.Or(maxAttempts, int(number(options, "max_attempts", wire.NoLimit))),

@@ -20,8 +20,8 @@ import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys 
 import { REPLY } from "./run/live.js";
 import { operationName, storedName } from "./tools/requests.js";
 import { NoReply } from "./streams.js";
-import { compensationRequest, type Kind, NotModelled, selectKey, unaccepted } from "./testing/testing-options.js";
-import { beforeKeptRollback, recordedNames, rewind, standingStep } from "./testing/testing-rewind.js";
+import { compensationRequest, type Kind, NotModelled, queueingOption, selectKey } from "./testing/testing-options.js";
+import { beforeKeptRollback, forgottenSignal, recordedNames, rewind, standingStep } from "./testing/testing-rewind.js";
 import { clearTimeout, setTimeout } from "./run/timers.js";
 import { OMITTED, runLookup, runTool } from "./tools/tools.js";
 import { revive } from "./values/type-changes.js";
@@ -238,7 +238,7 @@ export class TestRun<Out = unknown> {
 
   constructor(
     private readonly runner: Runner,
-    private readonly task: Task,
+    /** @internal */ readonly task: Task,
     private input: unknown,
     readonly taskId: string,
     readonly maxAttempts: number,
@@ -367,7 +367,10 @@ export class TestRun<Out = unknown> {
     await this.runner.settle();
   }
 
-  /** Continues from the recorded steps, like `holdfast retry`. `fromStep` and later work are executed again. */
+  /**
+   * Continues from the recorded steps. `fromStep` and later work are executed again.
+   * Throws NotModelled if that goes back to before a consumed signal, for which `holdfast retry` needs a decision.
+   */
   async retry({ fromStep, allowAfterHook }: { fromStep?: string; allowAfterHook?: boolean } = {}): Promise<void> {
     if (this.applied) throw new RangeError("the entity has already applied this event; to apply it twice, start it again");
     if (!this.canRetry())
@@ -433,6 +436,11 @@ export class TestRun<Out = unknown> {
     for (const effect of this.effects) effect.undoneBeforeRetry = isUndone(effect);
     this.earlierCalls.push(new Map(this.calls));
     this.rewind([...steps, ...this.requestedRewind(steps)], this.status === "cancelled");
+    for (const { task, journal } of this.family()) {
+      const signal = forgottenSignal(journal);
+      const context = ` (the retry goes back to before the signal "${signal}", and would then wait for a new one)`;
+      if (signal) this.runner.refuse("task", task.name, "reuse_signals", context);
+    }
     this.rolledBack = this.diverged = false;
     this.failureHook = undefined;
     this.began = this.runner.sequence++;
@@ -1101,7 +1109,8 @@ export class Runner {
   create<Out>(name: string, input: unknown, taskId = `task-${this.runs.length + 1}`, maxAttempts?: number, record?: WireRecord): TestRun<Out> {
     const task = this.app.tasks.get(name);
     if (!task) throw new RangeError(`the app has no task "${name}"`);
-    for (const option of unaccepted("task", task.options)) this.refuse("task", name, option);
+    const queueing = queueingOption(task.options, () => this.runs.filter((run) => run.task === task).map((run) => run.status));
+    if (queueing) this.refuse("task", name, queueing, " (it matters because the task has an earlier run)");
     maxAttempts ??= Number(task.options.max_attempts ?? NO_LIMIT);
     const run = new TestRun<Out>(this, task, plainInput(task, input), taskId, maxAttempts);
     run.kafkaRecord = record;
@@ -1233,7 +1242,6 @@ export class Runner {
     const run = this.options.tools?.[call.tool] ?? declared?.run;
     if (!run) throw new RangeError(`the app has no tool "${call.tool}"; supply it in the runner's "tools" option`);
     const options = declared?.options ?? {};
-    for (const option of unaccepted("tool", options)) this.refuse("tool", call.tool, option);
     const repeatable = options.capability === "idempotency_key" || options.capability === "safe_to_repeat";
     let inDoubt = false;
     call.status = "unknown";

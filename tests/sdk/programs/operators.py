@@ -25,7 +25,7 @@ from tests.sdk.programs.recovery import DECLARATIONS
 
 class InRunner:
     def __init__(self, process, folder):
-        self.process, self.folder, self.ignore = process, folder, []
+        self.process, self.folder, self.ignore = process, folder, ["reuse_signals"]
 
     def act(self, commands):
         return {case: self.ask(case, *words.partition(" ")[::2]) for case, words in commands.items()}
@@ -104,9 +104,16 @@ WITH_OPTION = {
 }
 
 
+def asked_signal(done):
+    """Return the signal about which a refused retry needs a decision."""
+    asked = re.search(r"--leave (signal:\w+)", done.stdout + done.stderr)
+    return asked[1] if done.returncode and asked else None
+
+
 class OnPod:
     def __init__(self, cluster, folder):
         self.cluster, self.db, self.folder = cluster, cluster.db, folder
+        self.leaves_signals = True  # like a runner that ignores reuse_signals
         # As in the public functions. BUSY calls internal ones, where planning and compiling would take most of the time.
         self.db.sql("SET plan_cache_mode = force_generic_plan; SET jit = off")
 
@@ -136,10 +143,9 @@ class OnPod:
             return {}
         words = [*self.words(case, verb, argument), *["--reason", "test"] * (verb != "signal")]
         done = self.cli(*words)
-        # A runner's retry waits for a new signal in place of one that was consumed after the cut.
-        while done.returncode and (asked := re.search(r"--leave (signal:\w+)", done.stdout + done.stderr)):
-            assert asked[1] not in words, done.stdout + done.stderr
-            words += ["--leave", asked[1]]
+        while self.leaves_signals and (asked := asked_signal(done)):
+            assert asked not in words, done.stdout + done.stderr
+            words += ["--leave", asked]
             done = self.cli(*words)
         return {"refused": done.stderr} if done.returncode else {}
 

@@ -8,7 +8,7 @@ import pydantic
 import pytest
 
 import holdfast
-from holdfast.testing import NotModelled, Runner
+from holdfast.testing import Runner
 from tests.sdk import languages
 from tests.sdk.apps import flow
 from tests.sdk.cluster import PATIENCE, ROOT, run, with_worker
@@ -101,12 +101,11 @@ def test_an_ordinary_task_refuses_a_batch(site):
         site.client.submit("update", value, task_id="batch:1", ordered=True).result(PATIENCE)
 
 
-def test_the_runner_makes_batches_of_one_and_refuses_keys():
+def test_the_runner_makes_batches_of_one_and_runs_a_task_with_a_key():
     assert Runner(flow.app).start(flow.load, flow.Product("p", 1)).result() == "p"
     with pytest.raises(holdfast.TaskFailed, match="no price"):
         Runner(flow.app).start(flow.load, flow.Product("p", 0)).result()
-    with pytest.raises(NotModelled, match="key_by"):
-        Runner(flow.app).start(flow.update, flow.Product("p", 1))
+    assert Runner(flow.app).start(flow.update, flow.Product("p", 1)).status == "succeeded"
 
 
 class Click(pydantic.BaseModel):

@@ -10,7 +10,7 @@ from tests.sdk.languages import LANGUAGES
 from tests.sdk.programs.ledger_cases import CASES, DEPLOYS, RELEASED, RESERVE, UNDONE, Turn
 from tests.sdk.programs.long_names import with_long_names
 from tests.sdk.programs.operators import in_runner, on_pod
-from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, log_of, seq, step, wait
+from tests.sdk.programs.recovery import DECLARATIONS, FAIL, both, call, child, deploy, log_of, seq, step, wait
 from tests.sdk.programs.turns import take_turns
 
 pytestmark = pytest.mark.timeout(600)
@@ -92,12 +92,9 @@ def test_the_runner_repeats_an_undo_beyond_the_attempts_of_its_tool(request, lan
 
 # The declaration, a fault, and the commands after which the option would matter.
 REFUSED = {
-    "key_field": ("tools", {}, "", []),
-    "rate_limit_attempts": ("tools", {}, "", []),
     "query_url": ("tools", {"capability": "query"}, "lost", []),
     "absent_is_final_after_ms": ("tools", {"capability": "query", "lookup": True}, "lost", []),
     "remote_cancel_tool": ("tools", {"on_cancel": "remote_cancel"}, "lost", ["cancel"]),
-    "prefetch_ms": ("tasks", {}, "", []),
     "on_diverged": ("tasks", {"on_diverged": "wait"}, "", ["signal go"]),
 }
 
@@ -118,3 +115,27 @@ def test_the_runner_names_an_option_that_it_does_not_model(request, language, tm
             refusals = [state.get("not_modelled", "") for state in states]
             assert not any(refusals[:-1]), option
             assert (f"does not model the option {option} of" in refusals[-1]) != ignored, states
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.full_except("python")
+def test_the_runner_executes_a_task_whose_options_it_does_not_model(request, language, tmp_path):
+    tool = {"budget": 5, "total_budget": 9, "key_budget": 5, "key_by": "/case", "key_field": "/key"}
+    task = {"key_by": "/case", "ordered": True, "stop_on_failure": True, "key_concurrency": 1, "debounce_ms": 100}
+    with in_runner(request, language, tmp_path, {"tasks": {"plain": task}, "tools": {"pay": tool}}) as operator:
+        take_turns(operator, {"order": [Turn("start plain", "succeeded", "pay", [call("pay")])]})
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.full_except("python")
+def test_the_runner_refuses_a_run_that_an_earlier_one_could_delay(request, language, tmp_path):
+    queues = {"ordered": True, "stop_on_failure": True, "key_concurrency": 1, "debounce_ms": 100}
+    tasks = {"plain": {}} | {option: {option: value} for option, value in queues.items()}
+    with in_runner(request, language, tmp_path, {"tasks": tasks, "tools": {}}) as operator:
+        for option, overlap, ignored in itertools.product(queues, (False, True), (False, True)):
+            operator.ignore = [option] * ignored
+            first, second = child("a", wait() if overlap else step("work"), task=option), child("b", task=option)
+            deploy(tmp_path, "parent", both(first, second) if overlap else seq(first, second), {})
+            refusal = operator.act({"parent": "start plain"})["parent"].get("not_modelled", "")
+            matters = overlap or option == "debounce_ms"
+            assert (f"option {option} of" in refusal) == (matters and not ignored), (option, overlap, refusal)

@@ -28,7 +28,7 @@ from ._testing._testing_errors import Errors
 from ._testing._testing_options import NotModelled as NotModelled
 from ._testing._testing_recorder import EnqueuedTask as EnqueuedTask
 from ._testing._testing_recorder import Recorder as Recorder
-from ._testing._testing_rewind import before_kept_rollback, rewind, standing_step
+from ._testing._testing_rewind import before_kept_rollback, forgotten_signal, rewind, standing_step
 from ._tools import _tools
 from ._tools._requests import operation_name, stored_name
 from ._tools._undo import EVENT_PREFIX
@@ -334,7 +334,10 @@ class Run[Out]:
         self._runner._settle()
 
     def retry(self, *, from_step: str | None = None, allow_after_hook: bool = False) -> None:
-        """Continue from the recorded steps, like `holdfast retry`. `from_step` and later work are executed again."""
+        """Continue from the recorded steps. `from_step` and later work are executed again.
+
+        Raises NotModelled if that goes back to before a consumed signal, for which `holdfast retry` needs a decision.
+        """
         if self._applied:
             raise ValueError("the entity has already applied this event; to apply it twice, start it again")
         if not self._can_retry():
@@ -372,6 +375,10 @@ class Run[Out]:
             kept |= {call.name for call in self._effects if call._step in kept}
             steps = steps + [n for n, c in latest.items() if n not in kept and (c.tool == _ROLLBACK or c._is_undone())]
         self._rewind(steps, interrupted=self.status == "cancelled")
+        for run in self._family():
+            if signal := forgotten_signal(run._journal):
+                context = f'the retry goes back to before the signal "{signal}", and would then wait for a new one'
+                self._runner._refuse("task", run._task.name, "reuse_signals", context)
         self._begin()
         if self._task.is_entity and self._entity_key is None:
             self._join_key()
@@ -1098,7 +1105,8 @@ class Runner:
         if name not in self._app.tasks:
             raise LookupError(f'the app has no task "{name}"')
         task = self._app.tasks[name]
-        _testing_options.check("task", name, task.options, self._ignored)
+        earlier = (run.status for run in self._runs if run._task is task)
+        _testing_options.check_queue(name, task.options, earlier, self._ignored)
         declared = task.options.get("max_attempts", NO_LIMIT)
         run = Run(self, task, input, task_id, max_attempts or declared)
         run._kafka_record = to_json(record) if record else None
@@ -1187,7 +1195,6 @@ class Runner:
         if call.tool not in self._tools:
             raise LookupError(f'the app has no tool "{call.tool}"; pass Runner(app, tools={{"{call.tool}": function}})')
         tool = self._tools[call.tool]
-        _testing_options.check("tool", call.tool, tool.options, self._ignored)
         capability = tool.options.get("capability")
         repeatable = capability in ("idempotency_key", "safe_to_repeat")
         call.status, in_doubt = "unknown", False

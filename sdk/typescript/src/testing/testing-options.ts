@@ -1,40 +1,21 @@
-// Which options of tasks and tools the test runner accepts, and the request of a compensation.
+// The options that the test runner does not model, and the request of a compensation.
 import { HoldfastError } from "../errors.js";
 
-/** Each of these is modelled, cannot change a result, or is refused at the point where it would. */
-const ACCEPTED = {
-  // BEGIN scripts/sdk-tables: accepted
-  task: `
-    max_in_flight max_concurrency max_per_worker rate_limit rate_period_ms rate_burst key_rate_limit
-    key_rate_period_ms key_rate_burst debounce_max_ms batch_size batch_wait_ms timeout_ms max_attempts
-    on_failure hook_on_cancel schedule schedule_time_zone schedule_input schedule_name schedule_renamed_from
-    schedule_tenant schedule_missed schedule_overlap schedule_expire_ms schedule_jitter_ms retry_ms
-    retry_max_ms signals on_diverged rollback_on mask
-  `.split(/\s+/),
-  tool: `
-    capability max_attempts hold_on_failure retention_ms fixed_retention scope key_scope key_length
-    key_secret_env key_secret_file notice replays_errors query_url poll_max_ms job_timeout_ms lookup query
-    query_found query_absent state state_succeeded state_failed absent_is_final_after_ms escalate_after_ms
-    tag owner owner_is spec spec_is timeout_ms max_response_bytes max_in_flight max_in_flight_total
-    rate_per_s rate_burst key_by key_rate_limit key_rate_period_ms key_rate_burst approval
-    approval_timeout_ms budget_of budget_default budget_of_result budget_period_ms on_cancel compensate_tool
-    compensate_request remote_id remote_cancel_tool remote_cancel_request result_schema allow_private mask
-  `.split(/\s+/),
-  // END scripts/sdk-tables
-};
-const OF_ENTITIES = ["entity", "key_by", "ordered", "stop_on_failure"];
+/** With these, one run of a task can delay or replace another. */
+const QUEUEING = ["debounce_ms", "stop_on_failure", "ordered", "key_concurrency"];
 const DEFAULT_COMPENSATION = Object.fromEntries(
   ["operation_id", "key", "remote_id", "result"].map((field) => [field, { $ref: `/${field}` }]),
 );
 
-export type Kind = keyof typeof ACCEPTED;
+export type Kind = "task" | "tool";
 
 /** On a pod, the result would depend on an option that the runner does not model. */
 export class NotModelled extends HoldfastError {}
 
-export function unaccepted(kind: Kind, options: Record<string, unknown>): string[] {
-  const accepted = [...ACCEPTED[kind], ...(options.entity ? OF_ENTITIES : [])];
-  return Object.keys(options).filter((option) => options[option] !== undefined && !accepted.includes(option));
+/** Returns the option by which an earlier run of a task could affect a new one. `earlier` has their statuses. */
+export function queueingOption(options: Record<string, unknown>, earlier: () => string[]): string | undefined {
+  const option = options.entity ? undefined : QUEUEING.find((name) => options[name]);
+  return option && earlier().some((status) => status !== "succeeded" || option === "debounce_ms") ? option : undefined;
 }
 
 /** Returns the text of the key that a JSON pointer, "key" or "key:POINTER" selects, if there is one. */

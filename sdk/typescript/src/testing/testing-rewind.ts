@@ -85,3 +85,10 @@ export function standingStep(journal: JournalRow[], remains: Map<string, boolean
   const steps = entries.filter(({ kind, error, name }) => kind === "step" && error === undefined && !kept.has(name));
   return steps.find(({ name }) => undoable.includes(name) && remains.get(storedName(`${name}.undo`)))?.name;
 }
+
+/** Returns a signal that the function has received, and that a retry does not keep. */
+export function forgottenSignal(journal: JournalRow[]): string | undefined {
+  const kept = new Set(inherited(journal).map(({ name }) => name));
+  const done = journal.flatMap((row): Entry[] => row.entries).filter(({ type, error }) => type === "done" && error === undefined);
+  return done.find(({ name }) => name!.startsWith("$signal:") && !kept.has(name))?.name!.slice("$signal:".length);
+}

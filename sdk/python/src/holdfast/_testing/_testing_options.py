@@ -1,33 +1,13 @@
-"""Which options of tasks and tools the test runner accepts, and the request of a compensation."""
+"""The options that the test runner does not model, and the request of a compensation."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Any
 
 from .._values._values import Object, dumps
 from ..errors import HoldfastError
 
-# Each of these is modelled, cannot change a result, or is refused at the point where it would.
-_ACCEPTED = {
-    # BEGIN scripts/sdk-tables: accepted
-    "task": """
-        max_in_flight max_concurrency max_per_worker rate_limit rate_period_ms rate_burst key_rate_limit
-        key_rate_period_ms key_rate_burst debounce_max_ms batch_size batch_wait_ms timeout_ms max_attempts
-        on_failure hook_on_cancel schedule schedule_time_zone schedule_input schedule_name schedule_renamed_from
-        schedule_tenant schedule_missed schedule_overlap schedule_expire_ms schedule_jitter_ms retry_ms
-        retry_max_ms signals on_diverged rollback_on mask
-    """.split(),
-    "tool": """
-        capability max_attempts hold_on_failure retention_ms fixed_retention scope key_scope key_length
-        key_secret_env key_secret_file notice replays_errors query_url poll_max_ms job_timeout_ms lookup query
-        query_found query_absent state state_succeeded state_failed absent_is_final_after_ms escalate_after_ms
-        tag owner owner_is spec spec_is timeout_ms max_response_bytes max_in_flight max_in_flight_total
-        rate_per_s rate_burst key_by key_rate_limit key_rate_period_ms key_rate_burst approval
-        approval_timeout_ms budget_of budget_default budget_of_result budget_period_ms on_cancel compensate_tool
-        compensate_request remote_id remote_cancel_tool remote_cancel_request result_schema allow_private mask
-    """.split(),
-    # END scripts/sdk-tables
-}
-_OF_ENTITIES = ("entity", "key_by", "ordered", "stop_on_failure")
+# With these, one run of a task can delay or replace another.
+_QUEUEING = ("debounce_ms", "stop_on_failure", "ordered", "key_concurrency")
 DEFAULT_COMPENSATION = (
     '{"operation_id":{"$ref":"/operation_id"},"key":{"$ref":"/key"},'
     '"remote_id":{"$ref":"/remote_id"},"result":{"$ref":"/result"}}'
@@ -46,10 +26,11 @@ def refuse(kind: str, name: str, option: str, ignored: Collection[str], context:
         )
 
 
-def check(kind: str, name: str, options: Object, ignored: Collection[str]) -> None:
-    for option in options:
-        if option not in _ACCEPTED[kind] and not (options.get("entity") and option in _OF_ENTITIES):
-            refuse(kind, name, option, ignored)
+def check_queue(name: str, options: Object, earlier: Iterable[str], ignored: Collection[str]) -> None:
+    """Refuse a new run that an earlier run of its task could affect. `earlier` has their statuses."""
+    option = next((option for option in _QUEUEING if options.get(option)), None)
+    if option and not options.get("entity") and any(s != "succeeded" or option == "debounce_ms" for s in earlier):
+        refuse("task", name, option, ignored, "it matters because the task has an earlier run")
 
 
 def entity_key(name: str, key_by: str, input: Object, record: Object | None, ignored: Collection[str]) -> str | None:

@@ -92,5 +92,13 @@ def standing_step(journal: list[Object], remains: Mapping[str, bool]) -> str | N
     return next((name for name in steps if name in undoable and remains.get(stored_name(f"{name}.undo"))), None)
 
 
+def forgotten_signal(journal: list[Object]) -> str | None:
+    """Return a signal that the function has received, and that a retry does not keep."""
+    kept = {entry["name"] for entry in _inherited(journal)}
+    done = (e for row in journal for e in row["entries"] if e["type"] == "done" and "error" not in e)
+    waits = (entry["name"] for entry in done if entry["name"].startswith("$signal:") and entry["name"] not in kept)
+    return next((name.removeprefix("$signal:") for name in waits), None)
+
+
 def _named(row: Object) -> list[Object]:
     return [entry for entry in row["entries"] if "name" in entry]

@@ -47,7 +47,6 @@ final class Dispatcher {
         if (!isApproved(tool, call)) {
             return;
         }
-        runner.options.check("tool", call.tool, tool.options);
         long maxBytes = ((Number) tool.options.getOrDefault("max_response_bytes", RESPONSE_BYTES)).longValue();
         boolean safe = tool.options.get("capability").equals("safe_to_repeat");
         boolean repeatable = safe || tool.options.get("capability").equals("idempotency_key");

@@ -112,6 +112,10 @@ final class Effects {
         afterHook = false;
     }
 
+    void checkSignals() {
+        family().forEach(member -> member.run.checkSignals());
+    }
+
     private Effects root() {
         return startedBy == null ? this : startedBy.owner.effects.root();
     }

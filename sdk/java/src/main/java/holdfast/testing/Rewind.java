@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.stream.StreamSupport;
 
 /** The model of how the pod rewinds a journal for a retry (schemas/messages/journal.c). */
 final class Rewind {
@@ -116,6 +117,19 @@ final class Rewind {
                 .filter(entry -> text(entry, "kind").equals("step") && !entry.has("error"))
                 .map(entry -> text(entry, "name"))
                 .filter(standing::contains)
+                .findFirst();
+    }
+
+    /** Returns a signal that the function has received, and that a retry does not keep. */
+    static Optional<String> forgottenSignal(List<JsonNode> journal) {
+        Set<String> kept = new HashSet<>();
+        inherited(journal).forEach(entry -> kept.add(text(entry, "name")));
+        return journal.stream()
+                .flatMap(row -> StreamSupport.stream(row.get("entries").spliterator(), false))
+                .filter(entry -> text(entry, "type").equals("done") && !entry.has("error"))
+                .map(entry -> text(entry, "name"))
+                .filter(name -> name.startsWith("$signal:") && !kept.contains(name))
+                .map(name -> name.substring("$signal:".length()))
                 .findFirst();
     }
 

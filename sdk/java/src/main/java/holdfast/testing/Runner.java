@@ -235,7 +235,8 @@ public final class Runner {
         if (entry == null) {
             throw new IllegalStateException("the app has no task \"" + name + "\"; supply one with runner.task");
         }
-        options.check("task", name, entry.task().options());
+        var earlier = runs.stream().filter(run -> run.task.name().equals(name)).map(TestRun::status);
+        options.checkQueue(name, entry.task().options(), earlier);
         Number declared = (Number) entry.task().options().getOrDefault("max_attempts", Integer.MAX_VALUE);
         var run =
                 new TestRun<O>(this, entry.task(), input, taskId, maxAttempts > 0 ? maxAttempts : declared.intValue());

@@ -53,6 +53,7 @@ public final class TestRun<O> {
     /** A value from {@link Context#writeChunk}. */
     public record Chunk(String step, JsonNode data) {}
 
+    final Task<?, ?> task;
     final Effects effects;
     String key; // of concurrency; may be null
     int keyLimit;
@@ -61,7 +62,6 @@ public final class TestRun<O> {
     boolean stopsKey;
 
     private final Runner runner;
-    private final Task<?, ?> task;
     private final String taskId;
     private final int maxAttempts;
     private final List<JsonNode> journal = new ArrayList<>();
@@ -353,7 +353,10 @@ public final class TestRun<O> {
         runner.settle();
     }
 
-    /** Continues from the recorded steps, like {@code holdfast retry}. */
+    /**
+     * Continues from the recorded steps. Throws {@link NotModelledException} if that goes back to before a consumed
+     * signal, for which {@code holdfast retry} needs a decision.
+     */
     public void retry() {
         retry(List.of());
     }
@@ -402,6 +405,7 @@ public final class TestRun<O> {
                 Stream.concat(steps.stream(), effects.requestedRewind(journal, steps).stream())
                         .toList(),
                 status.equals("cancelled"));
+        effects.checkSignals();
         begin();
         joinKey();
         if (steps.isEmpty() && effects.hasUndos()) {
@@ -409,6 +413,12 @@ public final class TestRun<O> {
                     .map("\"%s\" was not undone; retry from that step to repeat it"::formatted)
                     .ifPresent(detail -> end("failed", Json.object("reason", "step_not_undone", "detail", detail)));
         }
+    }
+
+    void checkSignals() {
+        Rewind.forgottenSignal(journal)
+                .map(" (the retry goes back to before the signal \"%s\", and would then wait for a new one)"::formatted)
+                .ifPresent(context -> runner.options.refuse("task", task.name(), "reuse_signals", context));
     }
 
     void rewind(List<String> steps, boolean interrupted) {
