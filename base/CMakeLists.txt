@@ -1,1 +1,1 @@
-holdfast_room(base)
+holdfast_room(base LIBS icu)

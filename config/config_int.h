@@ -4,6 +4,7 @@
 
 #include "base/arena.h"
 #include "base/name_index.h"
+#include "base/text_file.h"
 #include "config/config.h"
 
 enum option_kind { KIND_TEXT, KIND_INT, KIND_BOOL, KIND_CHOICE, KIND_STATUSES };
@@ -79,11 +80,15 @@ bool config_read_file(struct loading *l, const char *path);
 bool config_keeps_quotes(const char *name);
 /* NULL: no table has it. `section` is "lease" or "tool.pay". */
 const struct option *config_find_option(const char *section, const char *name);
-/* config_slurp with another limit. errno: EFBIG if too large, EINVAL for a NUL byte. */
-char *config_read_text(struct arena *arena, const char *path, size_t max_bytes);
+enum { MAX_SECRET_BYTES = 65535 };
+/* config_slurp with another limit. A comment may be in any encoding, so with `has_comments` invalid
+ * bytes become U+FFFD instead of an error. */
+char *config_read_text(struct arena *arena, const char *path, size_t max_bytes, bool has_comments);
+/* config_secret_read, in the arena. */
+const char *config_reread(struct arena *arena, const char *file, bool has_comments);
 void config_read_environment(struct loading *l);
 void config_read_set(struct loading *l, const char *set);
-/* The whole file without trailing line ends; NULL with errno. Arena. */
+/* The whole file without trailing line ends; NULL with errno for text_file_problem(). Arena. */
 const char *config_slurp(struct arena *arena, const char *path);
 
 /* Strongest setting of a name, NULL if nobody wrote one. */

@@ -49,6 +49,16 @@ static void syntax_error(struct reader *r, const char *message)
     r->errors++;
 }
 
+// Only a comment may have bytes that are not UTF-8. Reports an error otherwise.
+static bool is_decoded(struct reader *r, const char *origin, const char *text)
+{
+    if (strstr(text, TEXT_FILE_REPLACEMENT) == NULL)
+        return true;
+    config_error(r->l, origin, "%s", text_file_problem(EILSEQ));
+    r->errors++;
+    return false;
+}
+
 // Never quotes the value: it may be a secret.
 static void warn(struct reader *r, const char *origin, const char *message)
 {
@@ -168,7 +178,8 @@ static void finish_setting(struct reader *r)
                  "in _env, or --set");
         if (strstr(value, "\xC2\xA0") != NULL)
             warn(r, r->origin, "the value contains a no-break space (U+00A0); use a plain space");
-        config_add_setting(r->l, r->section, r->name, value, r->origin);
+        if (is_decoded(r, r->origin, value))
+            config_add_setting(r->l, r->section, r->name, value, r->origin);
     }
     r->name = NULL;
 }
@@ -236,6 +247,8 @@ static void read_line(struct reader *r, char *raw)
         return;
     }
     line[end] = '\0';
+    if (!is_decoded(r, here(r), line))
+        return;
     if (!is_section)
         begin_setting(r, trim(line), line + end + 1);
     else if (end > MAX_SECTION_BYTES)
@@ -246,17 +259,12 @@ static void read_line(struct reader *r, char *raw)
 
 bool config_read_file(struct loading *l, const char *path)
 {
-    char *text = config_read_text(l->arena, path, MAX_FILE_BYTES);
+    char *text = config_read_text(l->arena, path, MAX_FILE_BYTES, true);
     if (text == NULL) {
         config_error(l, path, "%s",
-                     errno == EFBIG    ? "the file is larger than 8 MiB"
-                     : errno == EINVAL ? "the file contains NUL bytes, as UTF-16 does; save it as "
-                                         "UTF-8"
-                                       : strerror(errno));
+                     errno == EFBIG ? "the file is larger than 8 MiB" : text_file_problem(errno));
         return false;
     }
-    if (strncmp(text, "\xEF\xBB\xBF", 3) == 0)
-        text += 3;
     const char *line_end = strchr(text, '\n') != NULL ? "\n" : "\r";
     struct reader r = {.l = l, .path = path, .section = ""};
     while (text != NULL && r.errors < MAX_ERRORS && l->cfg->origins->n <= MAX_SETTINGS) {

@@ -49,14 +49,18 @@ static void load_key(struct loading *l, struct config_key *key)
                          section);
         else
             config_error(l, place, "%s: cannot read the key file: %s", section,
-                         strerror(errno));
+                         text_file_problem(errno));
         return;
     }
-    if (!from_hex(value, key->bytes) && !from_base64(value, key->bytes))
+    char *digits = arena_dup_text(l->arena, span_of(value));
+    for (size_t n = strlen(digits); n > 0 && strchr(" \t\r\n", digits[n - 1]) != NULL;)
+        digits[--n] = '\0';
+    if (!from_hex(digits, key->bytes) && !from_base64(digits, key->bytes))
         config_error(l, place,
                      "%s: the key must be 32 bytes in base64 (44 characters) or hexadecimal (64);"
                      " generate one with: openssl rand -base64 32",
                      section);
+    explicit_bzero(digits, strlen(digits));
     if (from_file)
         explicit_bzero((char *)(uintptr_t)value, strlen(value)); /* the arena's own copy */
 }

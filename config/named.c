@@ -110,7 +110,8 @@ const char *load_secret(struct loading *l, const char *section, const char *what
     else if (from_env && (value = config_variable(l, env)) == NULL)
         config_error(l, section, "the environment variable %s (%s_env) is not set", env, what);
     else if (from_file && (value = config_slurp(l->arena, file)) == NULL)
-        config_error(l, section, "cannot read %s (%s_file): %s", file, what, strerror(errno));
+        config_error(l, section, "cannot read %s (%s_file): %s", file, what,
+                     text_file_problem(errno));
     if (value && !is_header_value(value))
         config_error(l, section, "the %s has control characters in it", what);
     else if (value)

@@ -11,13 +11,18 @@ const char *config_secret_file(const struct config *cfg, const char *section, co
     return s != NULL ? s->file : NULL;
 }
 
-char *config_secret_read(const char *file)
+const char *config_reread(struct arena *arena, const char *file, bool has_comments)
 {
     struct stat status;
     // Opening a pipe a second time would block.
     if (file == NULL || stat(file, &status) != 0 || !S_ISREG(status.st_mode))
         return NULL;
+    const char *value = config_read_text(arena, file, MAX_SECRET_BYTES, has_comments);
+    return value != NULL && *value != '\0' ? value : NULL;
+}
+
+char *config_secret_read(const char *file)
+{
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    const char *value = config_slurp(arena, file);
-    return value != NULL && *value != '\0' ? memory_copy_text(value) : NULL;
+    return memory_copy_text(config_reread(arena, file, false));
 }

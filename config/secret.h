@@ -9,7 +9,7 @@
 const char *config_secret_file(const struct config *cfg, const char *section, const char *name);
 
 // The current contents of `file` without trailing newlines, for the caller to free(). NULL if
-// `file` is NULL, unreadable or empty, as during a rotation: keep the previous value then.
+// `file` is NULL, unreadable, not text or empty, as during a rotation: keep the previous value.
 MUST_CHECK char *config_secret_read(const char *file);
 
 #endif

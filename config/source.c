@@ -24,32 +24,23 @@ void config_add_setting(struct loading *l, const char *section, const char *name
         arena_dup_text(l->arena, span_of(value)), arena_dup_text(l->arena, span_of(origin)), NULL};
 }
 
-char *config_read_text(struct arena *arena, const char *path, size_t max_bytes)
+char *config_read_text(struct arena *arena, const char *path, size_t max_bytes, bool has_comments)
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
+    struct text_file file = {.bytes = fopen(path, "re"), .replace = has_comments};
+    if (file.bytes == NULL)
         return NULL;
-    struct text t = TEXT_EMPTY;
-    char piece[4096];
-    for (size_t n; t.n <= max_bytes && (n = fread(piece, 1, sizeof(piece), file)) > 0;)
-        text_add(&t, piece, n);
-    struct span all = text_span(&t);
-    int error = ferror(file) ? errno : all.n > max_bytes ? EFBIG : strlen(all.p) < all.n ? EINVAL : 0;
-    fclose(file);
-    while (all.n > 0 && (all.p[all.n - 1] == '\n' || all.p[all.n - 1] == '\r'))
-        all.n--;
-    char *text = error == 0 ? arena_dup_text(arena, all) : NULL;
-    explicit_bzero(piece, sizeof(piece)); /* it may be a key */
-    if (t.p != NULL)
-        explicit_bzero(t.p, t.n);
-    text_free(&t);
-    errno = error;
+    struct span all = text_file_read(&file, max_bytes, arena);
+    fclose(file.bytes);
+    char *text = (char *)(uintptr_t)all.p; /* the arena's own copy */
+    while (all.n > 0 && (text[all.n - 1] == '\n' || text[all.n - 1] == '\r'))
+        text[--all.n] = '\0';
+    errno = file.error;
     return text;
 }
 
 const char *config_slurp(struct arena *arena, const char *path)
 {
-    return config_read_text(arena, path, 65535);
+    return config_read_text(arena, path, MAX_SECRET_BYTES, false);
 }
 
 static const char prefix[] = "HOLDFAST_";
@@ -131,7 +122,7 @@ static void read_variable(struct loading *l, const char *name, const char *value
         path = value;
         value = config_slurp(l->arena, path);
         if (value == NULL) {
-            config_error(l, origin, "cannot read %s: %s", path, strerror(errno));
+            config_error(l, origin, "cannot read %s: %s", path, text_file_problem(errno));
             return;
         }
         name = base;

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "config/config_int.h"
-#include "config/secret.h"
 
 enum { SCHEME_BYTES = 6, MIN_TOKEN = 16, MAX_TOKEN = 256 };
 
@@ -59,19 +58,17 @@ void config_check_worker_address(struct loading *l, const char *section, struct 
 
 const char *config_worker_tokens(const struct config_worker *w, struct arena *arena)
 {
-    static const char mark[] = "\xef\xbb\xbf", separators[] = ", \t\r\n";
+    static const char separators[] = ", \t\r\n";
     if (w->token_file[0] == '\0')
         return w->token;
     struct text list CLEANUP(text_free) = TEXT_EMPTY;
-    char *text = config_secret_read(w->token_file);
+    const char *text = config_reread(arena, w->token_file, true);
     const char *at = text != NULL ? text : "";
-    at += strncmp(at, mark, strlen(mark)) == 0 ? strlen(mark) : 0;
     for (at += strspn(at, separators); *at != '\0'; at += strspn(at, separators)) {
         size_t n = strcspn(at, *at == '#' ? "\r\n" : separators);
         if (*at != '#' && n >= MIN_TOKEN && n <= MAX_TOKEN)
             text_addf(&list, "%s%.*s", list.n > 0 ? "," : "", (int)n, at);
         at += n;
     }
-    free(text);
     return arena_dup_text(arena, text_span(&list));
 }

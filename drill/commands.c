@@ -5,7 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MOST_S = 600 };
+#include "base/text_file.h"
+
+enum { MOST_S = 600, MAX_FILE_BYTES = 1 << 20 };
 
 static const char seconds_mark[] = "{seconds}";
 
@@ -105,23 +107,23 @@ static const char *read_line(const char *line, struct arena *arena, struct comma
 bool commands_read(const char *path, struct arena *arena, struct commands *ret,
                    struct text *ret_error)
 {
-    FILE *in = fopen(path, "r");
-    char *line = NULL;
-    const char *wrong = NULL;
-    size_t size = 0;
-    int number = 0;
-    if (in == NULL) {
+    struct text_file file = {.bytes = fopen(path, "re")};
+    if (file.bytes == NULL) {
         text_addf(ret_error, "--commands %s: %s", path, strerror(errno));
         return false;
     }
-    while (wrong == NULL && getline(&line, &size, in) > 0) {
-        number++;
-        wrong = read_line(line, arena, ret);
+    struct span text = text_file_read(&file, MAX_FILE_BYTES, arena);
+    fclose(file.bytes);
+    if (file.error != 0) {
+        text_addf(ret_error, "--commands %s: %s", path, text_file_problem(file.error));
+        return false;
     }
+    const char *wrong = NULL;
+    int number = 0;
+    for (char *rest = arena_dup_text(arena, text); wrong == NULL && rest != NULL; number++)
+        wrong = read_line(strsep(&rest, "\n"), arena, ret);
     if (wrong != NULL)
         text_addf(ret_error, "--commands %s line %d: %s", path, number, wrong);
-    free(line);
-    fclose(in);
     return wrong == NULL;
 }
 

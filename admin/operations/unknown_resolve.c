@@ -183,7 +183,7 @@ static void apply_conditions(struct resolution *r, struct candidate *c)
     for (const struct row_condition *k = r->conditions; k < r->conditions + r->n_conditions; k++) {
         struct span cell = cell_of(r, c->row, k->column);
         bool met = statement_same_value(cell, k->value);
-        const char *damage = met ? NULL : statement_damage(cell);
+        const char *damage = met ? NULL : statement_damage(&r->statement, cell);
         if (met && statement_row_ends_before(&r->statement, c->row, column_of(r, k->column)))
             damage = "is missing, because the row ends early";
         note_damage(r, c, k->column, damage);
@@ -229,6 +229,8 @@ static struct json_node *fill_cell(void *opaque, const struct json_value *ref, s
     const char *problem = NULL;
     if (json_count(ref) != 1U + as_json)
         problem = "may have only \"as\": \"json\" beside $ref";
+    else if (statement_cannot_spell(&r->statement, column->name))
+        problem = "is not ASCII, and " STATEMENT_NOT_UTF8;
     else if (cell == NULL)
         problem = "is not a column of the row";
     else if (as_json && source->candidate->verdict != NULL &&
@@ -321,8 +323,9 @@ static bool check_unidentified_rows(struct resolution *r)
     for (size_t i = 0; i < r->statement.n; i++, arena_reset(r->scratch)) {
         struct candidate probe = {.row = &r->statement.rows[i], .verdict = r->verdict};
         struct span id = cell_of(r, probe.row, column);
-        const char *damage =
-            statement_has_shape(id, SHAPE_MARKUP) ? "has markup" : statement_damage(id);
+        const char *damage = statement_has_shape(id, SHAPE_MARKUP)
+                                 ? "has markup"
+                                 : statement_damage(&r->statement, id);
         if (statement_has_shape(id, SHAPE_PLACEHOLDER) && !is_matched(r, probe.row))
             id.n = 0;
         if (id.n > 0 && damage == NULL)
@@ -346,16 +349,23 @@ static bool check_unidentified_rows(struct resolution *r)
     return true;
 }
 
+static bool read_statement(struct resolution *r)
+{
+    struct arena *arena = r->admin->arena;
+    const char *problem = statement_read(r->file, r->columns, r->n_columns, arena, &r->statement);
+    for (size_t i = 0; problem == NULL && i < r->n_conditions; i++)
+        if (statement_cannot_spell(&r->statement, r->conditions[i].value))
+            problem = arena_printf(arena, "\"%.*s\" is not ASCII, and " STATEMENT_NOT_UTF8,
+                                   SPAN_ARG(r->conditions[i].value));
+    return problem == NULL ||
+           refuse(r, arena_printf(arena, "cannot read the statement: %s", problem));
+}
+
 static bool plan(struct resolution *r)
 {
     struct admin *a = r->admin;
-    if (!read_request(r))
+    if (!read_request(r) || (!span_is_null(r->file) && !read_statement(r)))
         return false;
-    const char *problem = span_is_null(r->file) ? NULL
-                                                : statement_read(r->file, r->columns, r->n_columns,
-                                                                 a->arena, &r->statement);
-    if (problem != NULL)
-        return refuse(r, arena_printf(a->arena, "cannot read the statement: %s", problem));
     r->candidates = arena_array(a->arena, MAX_OPERATIONS, sizeof *r->candidates);
     if (!unknown_each(a, json_get(r->request, "filter"), add_candidate, r) ||
         (r->n_fields > 0 && !statement_match(a, &r->statement, r->columns, r->n_fields,

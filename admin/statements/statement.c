@@ -2,7 +2,6 @@
 #include "admin/statements/statement_int.h"
 
 #include <ctype.h>
-#include <iconv.h>
 #include <locale.h>
 #include <pthread.h>
 #include <wctype.h>
@@ -173,47 +172,36 @@ const char *statement_add_row(struct statement *s, struct statement_row row, str
     return NULL;
 }
 
-static bool is_utf8(struct span bytes)
+bool statement_cannot_spell(const struct statement *s, struct span text)
 {
-    size_t at = 0;
-    for (size_t n = 1; at < bytes.n && n > 0; at += n)
-        n = utf8_length((const unsigned char *)bytes.p + at, bytes.n - at);
-    return at == bytes.n;
+    for (size_t i = 0; s->undecoded && i < text.n; i++)
+        if ((unsigned char)text.p[i] >= 0x80)
+            return true;
+    return false;
 }
 
-// NULL for UTF-8. Spreadsheets on Windows save UTF-16 or the ANSI code page.
-static const char *encoding_of(struct span file)
+static FILE *open_bytes(struct span bytes)
 {
-    if (span_starts_with(file, SPAN_LIT("\xFF\xFE")) || (file.n >= 2 && file.p[1] == '\0'))
-        return "UTF-16LE";
-    if (span_starts_with(file, SPAN_LIT("\xFE\xFF")) || (file.n >= 2 && file.p[0] == '\0'))
-        return "UTF-16BE";
-    return is_utf8(file) ? NULL : "WINDOWS-1252";
+    void *start;
+    memcpy((void *)&start, (const void *)&bytes.p, sizeof start); // fmemopen() lacks the const
+    FILE *file = fmemopen(start, bytes.n, "r");
+    CHECK(file != NULL);
+    return file;
 }
 
-static const char *decode(struct span *file, struct arena *arena)
+// Sets `text` and `undecoded`.
+static const char *decode(struct span bytes, struct arena *arena, struct statement *ret)
 {
-    if (span_starts_with(*file, SPAN_LIT("PK\x03\x04")) ||
-        span_starts_with(*file, SPAN_LIT("\xD0\xCF\x11\xE0")))
+    if (span_starts_with(bytes, SPAN_LIT("PK\x03\x04")) ||
+        span_starts_with(bytes, SPAN_LIT("\xD0\xCF\x11\xE0")))
         return "it is a workbook or an archive; save the sheet as CSV";
-    const char *encoding = encoding_of(*file);
-    if (encoding != NULL) {
-        size_t in_left = file->n, size = 3 * file->n, out_left = size;
-        char *in = arena_dup_text(arena, *file), *text = arena_alloc(arena, size + 1), *out = text;
-        iconv_t converter = iconv_open("UTF-8", encoding);
-        if ((intptr_t)converter == -1)
-            return "this system cannot convert its encoding; save it as UTF-8";
-        size_t converted = iconv(converter, &in, &in_left, &out, &out_left);
-        iconv_close(converter);
-        if (converted == (size_t)-1)
-            return "it is not UTF-8, UTF-16 or Windows-1252 text; save it as UTF-8";
-        *file = (struct span){text, size - out_left};
-    }
-    if (span_starts_with(*file, SPAN_LIT("\xEF\xBB\xBF")))
-        *file = (struct span){file->p + 3, file->n - 3};
-    if (file->n > 0 && file->p[file->n - 1] == '\x1A') // the end-of-file mark of DOS
-        file->n--;
-    return memchr(file->p, '\0', file->n) != NULL ? "it is not a text file" : NULL;
+    struct text_file file = {.bytes = open_bytes(bytes), .replace = true};
+    ret->text = text_file_read(&file, SIZE_MAX, arena);
+    ret->undecoded = file.replaced;
+    (void)fclose(file.bytes);
+    if (ret->text.n > 0 && ret->text.p[ret->text.n - 1] == '\x1A') // the end-of-file mark of DOS
+        ret->text.n--;
+    return file.error != 0 ? text_file_problem(file.error) : NULL;
 }
 
 static const char *read_records(struct json_stream *in, struct arena *arena, struct statement *ret)
@@ -236,11 +224,10 @@ static const char *read_records(struct json_stream *in, struct arena *arena, str
 static const char *read_json(struct span text, const struct span *columns, size_t n,
                              struct arena *arena, struct statement *ret)
 {
-    struct json_stream in CLEANUP(json_stream_free) = {
-        .file = fmemopen(arena_dup_text(arena, text), text.n, "r"), .max_bytes = ROW_BYTES};
-    CHECK(in.file != NULL);
+    struct json_stream in CLEANUP(json_stream_free) = {.file.bytes = open_bytes(text),
+                                                       .max_bytes = ROW_BYTES};
     const char *error = read_records(&in, arena, ret);
-    (void)fclose(in.file);
+    (void)fclose(in.file.bytes);
     struct arena *scratch CLEANUP(arena_drop) = arena_new();
     for (size_t c = 0; error == NULL && c < n; c++) {
         const struct statement_column *column = statement_column(ret, columns[c], arena);
@@ -257,15 +244,16 @@ const char *statement_read(struct span file, const struct span *columns, size_t 
                            struct arena *arena, struct statement *ret)
 {
     *ret = (struct statement){0};
-    const char *error = decode(&file, arena);
+    const char *error = file.n > 0 ? decode(file, arena, ret) : NULL;
     if (error != NULL)
         return error;
-    struct span content = statement_trim(file);
+    struct span content = statement_trim(ret->text);
     if (content.n == 0)
         return "it is empty";
     error = content.p[0] == '{' || content.p[0] == '['
-                ? read_json(file, columns, n, arena, ret)
-                : statement_read_csv(file, columns, n, arena, ret);
-    ret->text = file;
-    return error;
+                ? read_json(ret->text, columns, n, arena, ret)
+                : statement_read_csv(ret->text, columns, n, arena, ret);
+    return error != NULL && ret->undecoded
+               ? arena_printf(arena, "%s; also, %s", error, STATEMENT_NOT_UTF8)
+               : error;
 }

@@ -235,6 +235,9 @@ const char *statement_read_csv(struct span text, const struct span *columns, siz
     if (best == NULL)
         return too_wide != NULL ? too_wide : no_header(text, columns, n, arena);
     arena_defer(arena, free_attempt, best->arena);
-    *ret = best->table;
+    struct statement table = best->table;
+    table.text = ret->text;
+    table.undecoded = ret->undecoded;
+    *ret = table;
     return best->error;
 }

@@ -27,7 +27,8 @@ struct statement_column {
 };
 
 struct statement {
-    struct span text; // the whole file in UTF-8; may point into the caller's bytes
+    struct span text; // the whole file in UTF-8
+    bool undecoded;   // it had bytes that are not UTF-8; `text` has U+FFFD in their place
     struct statement_row *rows;
     size_t n;
     char delimiter;                  // NUL for JSON
@@ -41,6 +42,12 @@ struct statement {
 // and the delimiter. Returns what is wrong with the file, or NULL.
 MUST_CHECK const char *statement_read(struct span file, const struct span *columns, size_t n,
                                       struct arena *arena, struct statement *ret);
+
+// Whether `text` depends on an encoding that is not known. ASCII is the same in every code page, so
+// an undecoded statement can still be compared with it.
+bool statement_cannot_spell(const struct statement *s, struct span text);
+#define STATEMENT_NOT_UTF8                                                                         \
+    "the statement is not UTF-8 (convert it, for example with iconv -f WINDOWS-1252 -t UTF-8)"
 
 // Looks a column up once. A name ignores case, spaces and punctuation. "/a/b" is a JSON pointer, or
 // else the name "a/b". `name` must live as long as the statement.
@@ -76,7 +83,7 @@ enum statement_shape {
 };
 bool statement_has_shape(struct span text, enum statement_shape shape);
 // Why a text cannot be the original value, as a static phrase such as "was cut off", or NULL.
-const char *statement_damage(struct span text);
+const char *statement_damage(const struct statement *s, struct span text);
 // The same, with stricter rules, for a cell that would be stored.
 enum statement_use { USE_TEXT, USE_JSON, USE_ID };
 const char *statement_copy_damage(const struct statement *s, const struct statement_row *row,

@@ -112,6 +112,14 @@ static bool index_rows(const struct matcher *m, struct sorted *ret)
     return true;
 }
 
+static bool cannot_compare(const struct matcher *m, const struct candidate *c)
+{
+    for (size_t i = 0; m->statement->undecoded && i < m->n_columns; i++)
+        if (statement_cannot_spell(m->statement, statement_text(c->values[i], m->admin->arena)))
+            return true;
+    return false;
+}
+
 static void match_exactly(const struct matcher *m, const struct sorted *rows,
                           struct candidate *candidates, size_t n, bool *taken)
 {
@@ -122,6 +130,8 @@ static void match_exactly(const struct matcher *m, const struct sorted *rows,
         candidates[i].match = MATCH_AMBIGUOUS;
         if (span_is_null(key))
             candidates[i].note = "the operation has no value for a field to match";
+        else if (cannot_compare(m, &candidates[i]))
+            candidates[i].note = "a field to match is not ASCII, and " STATEMENT_NOT_UTF8;
         else
             keys.entries[keys.n++] = (struct entry){key, i};
     }

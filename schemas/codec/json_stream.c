@@ -1,25 +1,20 @@
 #include "schemas/codec/json_stream.h"
 
-#include <errno.h>
+enum { RECORD_SEPARATOR = 0x1e, DOS_END_OF_FILE = 0x1a };
 
-enum { RECORD_SEPARATOR = 0x1e, DOS_END_OF_FILE = 0x1a, BYTE_ORDER_MARK = 0xfeff };
-
-/* The next byte or UTF-16 code unit, or EOF. */
+/* The next byte of the text, or EOF. */
 static int next_unit(struct json_stream *s)
 {
-    int c = getc_unlocked(s->file);
-    if (!s->started) {
-        s->started = true;
-        s->utf16 = c == 0xff || c == 0xfe;
-        s->big_endian = c == 0xfe;
+    if (s->at == s->piece.n) {
+        s->at = 0;
+        text_reset(&s->piece);
+        if (!text_file_next(&s->file, &s->piece)) {
+            if (s->file.error != 0)
+                s->error = text_file_problem(s->file.error);
+            return EOF;
+        }
     }
-    if (s->utf16 && c != EOF) {
-        int second = getc_unlocked(s->file);
-        if (second != EOF)
-            c = s->big_endian ? c << 8 | second : second << 8 | c;
-    }
-    if (c == EOF && ferror(s->file))
-        s->error = strerror(errno);
+    int c = (unsigned char)s->piece.p[s->at++];
     s->newlines += c == '\n';
     return c;
 }
@@ -40,7 +35,7 @@ static bool skip_separator(struct json_stream *s, int c)
     if (c == 0xef && next_unit(s) == 0xbb) /* concatenated files can each have a byte-order mark */
         return next_unit(s) == 0xbf;
     return c == ' ' || c == '\t' || c == '\r' || c == '\n' || c == ',' || c == RECORD_SEPARATOR ||
-           c == DOS_END_OF_FILE || c == BYTE_ORDER_MARK;
+           c == DOS_END_OF_FILE;
 }
 
 static bool read_record(struct json_stream *s, int c)
@@ -48,10 +43,7 @@ static bool read_record(struct json_stream *s, int c)
     size_t depth = 0;
     bool in_string = false, escaped = false;
     for (; c != EOF; c = next_unit(s)) {
-        if (s->utf16 && c > 0x7f && !escaped)
-            text_addf(&s->record, "\\u%04x", (unsigned)c);
-        else
-            text_add_char(&s->record, (char)(c > 0xff ? '?' : c));
+        text_add_char(&s->record, (char)c);
         if (s->record.n > s->max_bytes)
             return fail(s, "the record exceeds the size limit or lacks a closing brace");
         if (c == '"' && !escaped)
@@ -87,4 +79,6 @@ bool json_stream_next(struct json_stream *s)
 void json_stream_free(struct json_stream *s)
 {
     text_free(&s->record);
+    text_free(&s->piece);
+    text_file_free(&s->file);
 }

@@ -17,7 +17,7 @@ static inline void fuzz_statement(struct span bytes, struct arena *arena)
         CHECK(cell == NULL || json_parse(json_write(cell, arena), NULL, arena, &again, &problem));
         CHECK(s.rows[i].line >= (i > 0 ? s.rows[i - 1].line : 1));
         const char *damage = statement_copy_damage(&s, &s.rows[i], key, USE_ID, arena);
-        CHECK(damage != NULL || statement_damage(statement_text(cell, arena)) == NULL);
+        CHECK(damage != NULL || statement_damage(&s, statement_text(cell, arena)) == NULL);
     }
 }
 

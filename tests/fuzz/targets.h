@@ -103,7 +103,7 @@ static inline void fuzz_stream(struct span bytes, struct arena *arena)
     if (bytes.n == 0)
         return;
     struct json_stream s CLEANUP(json_stream_free) = {
-        .file = fmemopen((void *)(uintptr_t)bytes.p, bytes.n, "r"), .max_bytes = bytes.n};
+        .file.bytes = fmemopen((void *)(uintptr_t)bytes.p, bytes.n, "r"), .max_bytes = bytes.n};
     const struct json_value *v;
     struct json_error error;
     size_t n = 0;
@@ -111,7 +111,7 @@ static inline void fuzz_stream(struct span bytes, struct arena *arena)
         n++;
     if (json_parse(bytes, NULL, arena, &v, &error) && json_is(v, JSON_OBJECT))
         CHECK(n == 1 && s.error == NULL);
-    fclose(s.file);
+    fclose(s.file.bytes);
 }
 
 /* The first byte chooses the content-type, the rest is the record. */

@@ -31,7 +31,7 @@ from tests.package.installation import (
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(2400)]
 TRIPLET = "aarch64-linux-gnu"
-LIBRARIES = ("c6", "csv", "curl4-openssl", "hiredis", "microhttpd", "msgpack", "pq", "rdkafka", "ssl")
+LIBRARIES = ("c6", "csv", "curl4-openssl", "hiredis", "icu", "microhttpd", "msgpack", "pq", "rdkafka", "ssl")
 KAFKA_LIBRARIES = ("liblz4-dev", "libsasl2-dev", "libzstd-dev", "zlib1g-dev")  # for its pkg-config file
 
 

@@ -51,7 +51,7 @@ static void keys_are_read_where_they_lie(void **state)
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct text errors CLEANUP(text_free) = TEXT_EMPTY, printed CLEANUP(text_free) = TEXT_EMPTY;
     const char *file = in_folder(arena, "k1");
-    write_file(file, HEX "\n");
+    write_file(file, "\uFEFF" HEX " \r\n\t\r\n");
     struct config *cfg CLEANUP(config_drop) = load(
         arena,
         arena_printf(arena,

@@ -113,6 +113,50 @@ static void long_values_survive_printing(void **state)
     assert_int_equal(strlen(config_setting(again, "postgres", "dsn")->value), 100004);
 }
 
+static void encodings(void **state)
+{
+    (void)state;
+    const struct span files[] = {
+        SPAN_LIT("; Gr\xF6\xDF\x65\n[pod]\nname = \xC3\xBC ; f\xFCr\n"),
+        SPAN_LIT("\xFF\xFE[\0p\0o\0d\0]\0\n\0n\0a\0m\0e\0=\0\xFC\0"),
+    };
+    for (size_t i = 0; i < COUNT_OF(files); i++) {
+        struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+        struct config *cfg CLEANUP(config_drop) = load(files[i], &errors);
+        assert_non_null(cfg);
+        assert_string_equal(cfg->pod.name, "ü");
+    }
+    assert_refused(SPAN_LIT("[pod]\nname = \xFC"), ":2: the file has bytes that are not UTF-8");
+    assert_refused(SPAN_LIT("[tool.\xFC]"), ":1: the file has bytes that are not UTF-8");
+}
+
+static void secret_files(void **state)
+{
+    (void)state;
+    const struct {
+        struct span bytes;
+        const char *credential; // NULL: refused
+    } cases[] = {
+        {SPAN_LIT("\xEF\xBB\xBFt-1\r\n"), "t-1"},
+        {SPAN_LIT("\xFF\xFEt\0-\0\x31\0\r\0\n\0"), "t-1"},
+        {SPAN_LIT("t-\xFC"), NULL},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct arena *arena CLEANUP(arena_drop) = arena_new();
+        struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+        int fd = memfd_create("secret", 0);
+        assert_int_equal(write(fd, cases[i].bytes.p, cases[i].bytes.n), cases[i].bytes.n);
+        struct span file = span_of(arena_printf(
+            arena, "[tool.t]\nurl = https://example.com\ncredential_file = /proc/self/fd/%d", fd));
+        struct config *cfg CLEANUP(config_drop) = load(file, &errors);
+        if (cases[i].credential != NULL)
+            assert_string_equal(config_tool_credential(&cfg->tools[0], arena), cases[i].credential);
+        else
+            assert_refused(file, "not UTF-8");
+        close(fd);
+    }
+}
+
 static void limits(void **state)
 {
     (void)state;
@@ -137,6 +181,8 @@ int main(void)
         cmocka_unit_test(values_and_warnings),
         cmocka_unit_test(units),
         cmocka_unit_test(long_values_survive_printing),
+        cmocka_unit_test(encodings),
+        cmocka_unit_test(secret_files),
         cmocka_unit_test(limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

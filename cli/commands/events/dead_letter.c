@@ -3,6 +3,7 @@
 
 #include "admin/queries.h"
 #include "admin/value.h"
+#include "base/text_file.h"
 #include "cli/commands.h"
 #include "cli/commands/filter.h"
 #include "cli/session.h"
@@ -37,12 +38,17 @@ static bool read_record(const char *path, struct arena *arena, const struct json
         say_error(NULL, "%s: %s", path, strerror(errno));
         return false;
     }
-    char *bytes = arena_alloc(arena, MESSAGE_MAX_BYTES + 1);
-    size_t n = fread(bytes, 1, MESSAGE_MAX_BYTES + 1, in);
+    struct text_file file = {.bytes = in};
+    struct span text = text_file_read(&file, MESSAGE_MAX_BYTES, arena);
     fclose(in);
+    if (file.error != 0) {
+        say_error("--record takes one JSON object of at most 900 kB", "%s: %s", path,
+                  text_file_problem(file.error));
+        return false;
+    }
     const struct json_limits limits = {.max_bytes = MESSAGE_MAX_BYTES};
     struct json_error problem;
-    if (json_parse((struct span){bytes, n}, &limits, arena, ret, &problem))
+    if (json_parse(text, &limits, arena, ret, &problem))
         return true;
     say_error("--record takes a file with one JSON object", "%s: %s", path, problem.detail.p);
     return false;

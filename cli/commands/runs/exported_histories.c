@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "admin/value.h"
+#include "base/text_file.h"
 #include "cli/session.h"
 
 enum { MAX_FILE_BYTES = 256 << 20, BATCH_BYTES = 8 << 20 };
@@ -24,9 +25,9 @@ static const char *read_file(const char *path, struct arena *arena, struct span 
     const char *error = "it is not a file of at most 256 MiB";
     if (fstat(fileno(file), &status) == 0 && S_ISREG(status.st_mode) &&
         status.st_size <= MAX_FILE_BYTES) {
-        char *bytes = arena_alloc(arena, (size_t)status.st_size + 1);
-        *ret = (struct span){bytes, fread(bytes, 1, (size_t)status.st_size, file)};
-        error = NULL;
+        struct text_file text = {.bytes = file};
+        *ret = text_file_read(&text, MAX_FILE_BYTES, arena);
+        error = text.error != 0 ? text_file_problem(text.error) : NULL;
     }
     (void)fclose(file);
     return error;

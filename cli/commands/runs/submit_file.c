@@ -62,7 +62,7 @@ bool submit_file_check(struct submit_file *f, const struct config *cfg, const ch
         f->name = "standard input";
     f->start = ftello(f->input);
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct json_stream in CLEANUP(json_stream_free) = {.file = f->input,
+    struct json_stream in CLEANUP(json_stream_free) = {.file.bytes = f->input,
                                                        .max_bytes = UPLOAD_MAX_BYTES};
     for (struct progress p = {0}; json_stream_next(&in); f->count++) {
         arena_reset(arena);
@@ -88,9 +88,9 @@ static bool read_again(struct submit_file *f, struct submission *s,
     bool piped = f->start < 0;
     if (piped && f->spool == NULL)
         f->spool = fmemopen(f->buffer.p, f->buffer.n, "r");
-    struct json_stream in CLEANUP(json_stream_free) = {.file = piped ? f->spool : f->input,
+    struct json_stream in CLEANUP(json_stream_free) = {.file.bytes = piped ? f->spool : f->input,
                                                        .max_bytes = UPLOAD_MAX_BYTES};
-    if (in.file == NULL || fseeko(in.file, piped ? 0 : f->start, SEEK_SET) != 0)
+    if (in.file.bytes == NULL || fseeko(in.file.bytes, piped ? 0 : f->start, SEEK_SET) != 0)
         return io_error(f->name);
     struct progress p = {0};
     while (p.records < f->count && json_stream_next(&in)) {

@@ -71,7 +71,8 @@ TABLE = "Order,Sum,Status\nMüller-1,12.50,paid\n007,3,declined\n"
 SAVED = {
     "utf-8 with a mark": TABLE.encode("utf-8-sig"),
     "utf-16 with tabs": TABLE.replace(",", "\t").replace("\n", "\r\n").encode("utf-16"),
-    "windows-1252 with semicolons": ("sep=;\n" + TABLE.replace(",", ";")).encode("cp1252"),
+    "utf-16, big-endian": ("\ufeff" + TABLE).encode("utf-16-be"),
+    "semicolons": "sep=;\n" + TABLE.replace(",", ";"),
     "title, blank rows and total": "Payments, May\n\n" + TABLE.replace("\n", ",,\n,,,,\n") + ",15.5\n",
     "decimal commas": "Order;Sum;Status\nMüller-1;12,50;paid\n007;3.00E+00;declined",
     "carriage returns": TABLE.replace("\n", "\r"),
@@ -86,6 +87,25 @@ RULES = {"match": ["/sum=sum", "/order=order"], "succeeded_if": ["status=paid"],
 @pytest.mark.parametrize("form", SAVED)
 def test_files_as_spreadsheets_save_them(shop, form):
     assert preview(shop, "shop", SAVED[form], **RULES) == {"a": ("matched", "succeeded"), "b": ("matched", "failed")}
+
+
+def test_a_code_page_is_read_as_far_as_it_is_ascii(shop):
+    def items(rows, expect=200, **fields):
+        data = ("order;sum;status;Empfänger;name\n" + rows).encode("cp1252")
+        body = {"filter": {"tenant": "shop", "tool": "lost"}, "dry_run": True, "result": None} | RULES | fields
+        found = shop.call("bulkResolve", body=body | {"statement": base64.b64encode(data).decode()}, expect=expect)
+        return {i["task_id"]: i["verdict"] or i["note"] for i in found["items"]} if expect == 200 else found["detail"]
+
+    cause = "the statement is not UTF-8 (convert it"
+    paid = "007;3;paid;José;Jörg\n"
+    found = items(paid + "Miete März 5;9;paid;;\nEREF+Müller-1;12,50;paid;;", absent_failed=True)
+    assert found["b"] == "succeeded" and cause in found["a"]
+    assert cause in items(paid, result={"$ref": "/name"})["b"]
+    assert cause in items("007\xa0;3;paid;;")["b"]
+    assert cause in items(paid + "order-12…;1;paid;;", 400, absent_failed=True)
+    assert cause in items(paid, 400, result={"$ref": "/Empfänger"})
+    assert cause in items(paid, 400, failed_if=["Empfänger=x"])
+    assert cause in items(paid, 400, failed_if=["name=Jörg"])
 
 
 @pytest.mark.full
@@ -110,6 +130,7 @@ def test_a_similar_row_is_never_taken_for_absence(shop, rows):
         ('{"order": "007", "sum": 3}', 'no row has the field "status"'),
         ('{"order": "007", "sum": 3, "status": "paid"}\n{"order": ', "line 2"),
         ("PK\x03\x04", "save the sheet as CSV"),
+        (TABLE.encode("utf-16-le"), "UTF-16 without a byte-order mark"),
         (" \n", "it is empty"),
     ],
 )

@@ -371,6 +371,9 @@ def test_submit_reads_every_layout(shop, tmp_path, layout, indent, encoding):
     assert "2 of 2" in cli(shop, "submit", "--dedup", "task_id", "-", stdin=path.read_bytes())
     assert output_of(shop, f"{encoding}-0") == output_of(shop, f"{encoding}-1") == value
     assert outcomes(shop, f"{encoding}-1", 2) == ["created", "duplicate"]
+    piped = json.dumps(value, ensure_ascii=False).encode(encoding)
+    cli(shop, "submit", "--task", f"{encoding}-2", "--handler", task("x")["handler"], "--input", "-", stdin=piped)
+    assert output_of(shop, f"{encoding}-2") == value
 
 
 @pytest.mark.full
@@ -383,12 +386,14 @@ def test_submit_reads_every_layout(shop, tmp_path, layout, indent, encoding):
         (json.dumps(task("x", input={"a": [1e300] * 100_000})), "more than 1 MiB"),
         ('{"a":' * 100_000 + "1" + "}" * 100_000, "nested"),
         ('{"a": "' + "x" * 51_000_000, "size limit"),
+        ('{"task_id": "M\udcfcller"}]', "not UTF-8, as Windows-1252"),
     ],
-    ids=range(6),
+    ids=range(7),
 )
 def test_one_invalid_record_submits_nothing(shop, rest, message):
     before = shop.written("tasks")
-    error = cli(shop, "submit", "-", stdin=f"[{json.dumps(task('valid'))},\n{rest}".encode(), code=2)
+    data = f"[{json.dumps(task('valid'))},\n{rest}".encode(errors="surrogateescape")
+    error = cli(shop, "submit", "-", stdin=data, code=2)
     assert "standard input:2: record 2" in error
     assert message in error
     assert shop.written("tasks") == before
