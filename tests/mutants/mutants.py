@@ -78,7 +78,7 @@ LISTED = (
            without("record_result", " AND o.claimed_revision = p_revision"),
            ledger("record_result")),
     Mutant("stable_operation_id", "stable operation ID", "who takes over asks for the same effect under another identity",
-           (("pool/handlers/answer.c", "r->session->run_id, step, version,",
+           (("pool/handlers/answer_intents.c", "r->session->run_id, step, version,",
              "r->session->run_id, step, version + r->session->epoch - 1,"),),
            unit("pool_answer_test")),
     Mutant("stable_operation_id_sql", "stable operation ID", "an intent is registered under an identity of the pod's own making",
