@@ -10,9 +10,9 @@ enum { COLUMN = 28, WIDTH = 100 };
 
 // What the author of an application needs. Every other command is advanced.
 static const char *const common_commands[] = {
-    "up",         "run",     "submit", "wait",         "status", "list",    "failures",
-    "show",       "steps",   "cancel", "retry",        "signal", "op list", "op show",
-    "op resolve", "migrate", "replay", "topics apply", "doctor",
+    "init",     "up",         "run",     "submit", "wait",         "status", "list",
+    "failures", "show",       "steps",   "cancel", "retry",        "signal", "op list",
+    "op show",  "op resolve", "migrate", "replay", "topics apply", "doctor",
 };
 
 static bool is_common(const struct command *c)
@@ -61,13 +61,13 @@ static void print_capital(FILE *out, const struct command *c)
             c->sentence + 1);
 }
 
-// Whether no earlier advanced command has the same first word, of this length.
-static bool starts_group(const struct command *c, size_t length)
+// Whether the overview already names this command's first word, of this length.
+static bool is_named(const struct command *c, size_t length)
 {
-    for (const struct command *earlier = command_table; earlier < c; earlier++)
-        if (!is_common(earlier) && strncmp(earlier->name, c->name, length + 1) == 0)
-            return false;
-    return true;
+    for (const struct command *other = command_table; other->name != NULL; other++)
+        if ((other < c || is_common(other)) && strncmp(other->name, c->name, length + 1) == 0)
+            return true;
+    return false;
 }
 
 static void print_advanced_names(FILE *out)
@@ -76,7 +76,7 @@ static void print_advanced_names(FILE *out)
     fputs("\nAdvanced commands and groups:", out);
     for (const struct command *c = command_table; c->name != NULL; c++) {
         size_t length = strcspn(c->name, " ");
-        if (is_common(c) || !starts_group(c, length))
+        if (is_named(c, length))
             continue;
         if (column + length + 2 > WIDTH) {
             fputc('\n', out);
@@ -120,12 +120,14 @@ void help_overview(FILE *out, bool all)
     fprintf(out, "  -V, --version%*s  print the version\n\n", COLUMN - 15, "");
     fprintf(
         out,
-        "Examples:\n"
-        "  holdfast up                            start a local stack\n"
-        "  holdfast submit --task t1 --input '{\"steps\":[]}' --wait\n"
-        "  holdfast help --all                    describe the advanced commands too\n"
-        "  holdfast help options                  describe the common configuration options\n"
-        "  holdfast COMMAND --help                show a command's options and examples\n\n%s",
+        "Example, in an empty folder:\n"
+        "  holdfast init python        write app.py with the task expense, and print the next steps\n"
+        "  holdfast up app.py          run it; then, in another terminal:\n"
+        "  holdfast submit --task e1 --handler expense --input '{\"cents\": 500}' --wait\n\n"
+        "More help:\n"
+        "  holdfast COMMAND --help     show a command's options and examples, or a group's commands\n"
+        "  holdfast help --all         describe every command\n"
+        "  holdfast help options       describe the common configuration options\n\n%s",
         help_exit_codes);
 }
 

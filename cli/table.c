@@ -73,6 +73,14 @@
 // clang-format on
 
 const struct command command_table[] = {
+    {"init", "[LANGUAGE]", 0, 1, command_init, "write a first project into this folder",
+     "The project has a task, a tool and a test. LANGUAGE is python, typescript, go or java. The\n"
+     "default is typescript if holdfast was installed with npm, and otherwise python. Prints the\n"
+     "commands that install the SDK and start the project. Replaces no file. The language c\n"
+     "writes a plugin, a tool, a Kafka producer and a consumer instead.",
+     .examples = EXAMPLES({"holdfast init python", "write app.py and test_app.py"},
+                          {"holdfast init go", "write main.go and main_test.go"}),
+     .section = "Run holdfast"},
     {"up", "[APP]", 0, 1, command_up, "start a local stack for development",
      "Starts PostgreSQL, Redis, a mock Kafka broker, the pods and the web console, and creates\n"
      "the schema and topics. Ctrl-C stops all of them. The mock broker keeps nothing after exit\n"
@@ -97,15 +105,7 @@ const struct command command_table[] = {
           "run an SDK application, reload it on edits, and keep data in .holdfast"},
          {"holdfast up ./cmd/worker", "the same for a Go package, which it builds"},
          {"holdfast up app.jar", "the same for a jar, with java -jar"},
-         {"holdfast up --broker localhost:9092", "use a real Kafka"}),
-     .section = "Run holdfast"},
-    {"init", "[LANGUAGE]", 0, 1, command_init, "write a first project into this folder",
-     "The project has a task, a tool and a test. LANGUAGE is python, typescript, go or java. The\n"
-     "default is typescript if holdfast was installed with npm, and otherwise python. Prints the\n"
-     "commands that install the SDK and start the project. Replaces no file. The language c\n"
-     "writes a plugin, a tool, a Kafka producer and a consumer instead.",
-     .examples = EXAMPLES({"holdfast init python", "write app.py and test_app.py"},
-                          {"holdfast init go", "write main.go and main_test.go"})},
+         {"holdfast up --broker localhost:9092", "use a real Kafka"})},
     {"run", "", 0, 0, command_run, "run a pod in the foreground",
      "Waits for services that are down at start-up. On SIGTERM or SIGINT the pod stops taking\n"
      "work, finishes or releases its runs within pool.grace_ms, commits its offsets and exits\n"
@@ -654,7 +654,9 @@ const struct command command_table[] = {
      "Without --statement, every operation that matches the filter gets the same verdict. With "
      "it,\n"
      "an operation is resolved if exactly one row matches it. Ambiguous and absent ones stay\n"
-     "unknown. Needs --evidence and --reason. See docs/operations/managing-runs.md.",
+     "unknown. The FIELD of --match is key, remote_id, operation_id, task_id, or a JSON pointer\n"
+     "into the call's request, such as /order_id.\n"
+     "Needs --evidence and --reason. See docs/operations/managing-runs.md.",
      OPTIONS(
          OPTIONS_OPERATIONS, {"all", 0, NULL, "proceed without a filter or statement"},
          {"succeeded", 0, NULL, "every match succeeded"},
@@ -663,7 +665,7 @@ const struct command command_table[] = {
          {"result", 0, "JSON", "the response of a success; {\"$ref\": \"/COLUMN\"} inserts a cell"},
          {"statement", 0, "FILE", "the provider's CSV or JSON Lines file (\"-\": standard input)"},
          {"match", 'm', "FIELD=COLUMN",
-          "key, remote_id, operation_id, task_id or /request/field; may be repeated"},
+          "compare this field of a call with this column; may be repeated"},
          {"succeeded-if", 0, "COLUMN=VALUE", "a row that shows a success; may be repeated"},
          {"failed-if", 0, "COLUMN=VALUE", "a row that shows a failure; may be repeated"},
          {"remote-id-column", 0, "COLUMN", "record this cell as the remote ID"},

@@ -77,7 +77,7 @@ OPTION(lease, takeover_grace_ms, INT, "750", 0, 600000, "ms", 0,
 
 OPTION(pool, enabled, BOOL, "true", 0, 0, "", 0, "Execute runs on this pod")
 OPTION(pool, workers, INT, "4", 1, 256, "", 0, "Threads that evaluate plans and decisions. Handlers do not occupy them")
-OPTION(pool, queue, INT, "2048", 1, 1000000, "", 0, "Capacity of each queue between the pool's threads")
+OPTION(pool, queue, INT, "2048", 1, 1000000, "", 0, "Kafka records that may wait in the pod to be submitted to the database. When this many wait, the pod pauses reading")
 OPTION(pool, max_running, INT, "1000", 1, 100000, "", 0, "Maximum number of runs leased by this pod")
 OPTION(pool, max_context_bytes, INT, "268435456", 1, 1000000000000, "bytes", 0,
        "Combined size of the run contexts at which this pod stops leasing further runs. The last batch can exceed it. The default shrinks under a [memory limit](limits.md#pod-memory) below 4 GiB")

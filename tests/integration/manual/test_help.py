@@ -46,12 +46,16 @@ def test_the_help_describes_common_commands_and_names_the_others(build):
     common, advanced = run(program, "--help").split("Advanced commands and groups:\n")
     named, everything = advanced.split("\n\n")[0].split(), run(program, "help", "--all")
     assert "  submit " in common and "rekey" in named and "rekey" not in common
-    assert len(named) == len(set(named))
+    described = re.findall(r"(?m)^  ([a-z]+) ", common)
+    assert described[0] == "init"
+    assert len(named) == len(set(named)) and not set(named) & set(described)
     commands = re.findall(r"(?m)^### holdfast (.*)", run(program, "docs"))
     assert len(commands) > 70
     for command in commands:
         assert f"\n  {command} " in everything
-        assert f"\n  {command} " in common or command.split()[0] in named
+        group = command.split()[0]
+        if f"\n  {command} " not in common and group not in named:
+            assert group in described and f"\n  {command} " in run(program, group, "--help")
 
 
 def test_the_help_and_the_reference_agree_on_the_common_options(build):
