@@ -98,10 +98,33 @@ static struct json_node *parsed(const struct walk *w, struct span json)
     return json_parse(json, &limits, w->arena, &v, &error) ? copy(w, v) : json_new_null(w->b);
 }
 
+/* Whether json_write() would return this valid JSON unchanged. It removes white space, and may
+ * respell an exponent and the escapes \u and \/. */
+static bool is_compact(struct span json)
+{
+    bool in_string = false;
+    for (size_t i = 0; i < json.n; i++) {
+        char c = json.p[i];
+        if (c == '"')
+            in_string = !in_string;
+        else if (c == '\\' && ++i < json.n && (json.p[i] == 'u' || json.p[i] == '/'))
+            return false;
+        else if (!in_string && c >= '0' && c <= '9' && i + 1 < json.n &&
+                 (json.p[i + 1] == 'e' || json.p[i + 1] == 'E'))
+            return false;
+        else if (!in_string && ((unsigned char)c <= ' ' || (unsigned char)c > '~'))
+            return false;
+    }
+    return json.n > 0;
+}
+
 /* As parsed(), but frees `source`, which holds `json`, before it writes the compact text. At most
  * two copies of the value exist at a time, and no tree of it remains. */
 static struct json_node *compacted(const struct walk *w, struct span json, struct arena **source)
 {
+    /* A pod has written and authenticated the text. Its tree can be three times as large. */
+    if (is_compact(json))
+        return json_new_raw_borrowed(w->b, arena_dup(w->arena, json));
     struct arena *scratch CLEANUP(arena_drop) = arena_new();
     const struct json_value *v = NULL;
     struct json_error error;

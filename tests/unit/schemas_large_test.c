@@ -3,9 +3,13 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
+#include "base/memory.h"
 #include "schemas/codec/canon.h"
 #include "schemas/codec/json_large.h"
 #include "schemas/messages/result.h"
@@ -62,16 +66,52 @@ static void encrypting_and_decrypting_keep_one_copy(void **)
     }
 }
 
-static void a_decrypted_document_is_compact(void **)
+static long touched_bytes(void)
+{
+    struct rusage usage;
+    assert_int_equal(getrusage(RUSAGE_SELF, &usage), 0);
+    return usage.ru_minflt * sysconf(_SC_PAGESIZE);
+}
+
+/* Includes the memory that seal_document() frees again. */
+static long bytes_to_decrypt(struct span value)
 {
     struct seal *seal CLEANUP(seal_drop) = seal_new(&config);
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct span sealed = seal_value(seal, SPAN_LIT("{\"a\": [1e3,\n \"\\u0041\"]}"), PLACE, arena);
-    struct span plain, why;
-    assert_int_equal(
-        seal_document(seal, SEAL_ACT_OPEN, as_result(sealed, arena), &scope, arena, &plain, &why),
-        SEAL_OPENED);
-    assert_string_equal(plain.p, "{\"result\":{\"a\":[1000.0,\"A\"]}}");
+    struct span document = as_result(seal_value(seal, value, PLACE, arena), arena), plain, why;
+    long before = touched_bytes();
+    assert_int_equal(seal_document(seal, SEAL_ACT_OPEN, document, &scope, arena, &plain, &why),
+                     SEAL_OPENED);
+    return touched_bytes() - before;
+}
+
+static void decrypting_rows_takes_no_more_memory_than_a_string(void **)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    long text = bytes_to_decrypt(repeated("\"", "abc", "\"", arena));
+    long rows = bytes_to_decrypt(repeated("[", "{\"id\":1,\"a 1e\\\"\":true},", "0]", arena));
+    assert_in_range(rows, 0, text + LARGE);
+}
+
+static void a_decrypted_document_is_compact(void **)
+{
+    static const char *const cases[][2] = {
+        {"{\"a\": [1e3,\n \"\\u0041\"]}", "{\"a\":[1000.0,\"A\"]}"},
+        {"[\"\\\\\",\n1]", "[\"\\\\\",1]"},
+        {"[\"\\\"\",1E3]", "[\"\\\"\",1000.0]"},
+        {"\"\\u0041\"", "\"A\""},
+        {"\"\\/\"", "\"/\""},
+        {"[\"1e3 \\n\",1.50,false]", "[\"1e3 \\n\",1.50,false]"},
+    };
+    struct seal *seal CLEANUP(seal_drop) = seal_new(&config);
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct span sealed = seal_value(seal, span_of(cases[i][0]), PLACE, arena), plain, why;
+        assert_int_equal(seal_document(seal, SEAL_ACT_OPEN, as_result(sealed, arena), &scope, arena,
+                                       &plain, &why),
+                         SEAL_OPENED);
+        assert_string_equal(plain.p, as_result(span_of(cases[i][1]), arena).p);
+    }
 }
 
 static const struct json_value *parse(struct span json, struct arena *arena)
@@ -139,10 +179,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(encrypting_and_decrypting_keep_one_copy),
+        cmocka_unit_test(decrypting_rows_takes_no_more_memory_than_a_string),
         cmocka_unit_test(a_decrypted_document_is_compact),
         cmocka_unit_test(a_digest_is_that_of_the_whole_text_and_keeps_no_copy),
         cmocka_unit_test(an_oversized_event_keeps_no_copy),
         cmocka_unit_test(a_tree_is_appended_at_any_alignment),
     };
+    /* Each large block is then new memory, and each of its pages faults once. */
+    memory_tune();
+    (void)prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
