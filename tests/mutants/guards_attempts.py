@@ -129,7 +129,7 @@ ATTEMPTS = (
         "withdraw_wait",
         "a run waits for a call that it has withdrawn",
         "a_withdrawal_ends_the_wait_of_its_own_commit",
-        "commit_step",
+        "commit_actions",
         ", p_withdraw[n]) > 0",
         ") > 0",
     ),

@@ -15,7 +15,7 @@ CONTINUATION = (
     guard("event", "clients take the end of a link for the result", "the_next_run_starts_in_the_same_transaction",
           "commit_endings", "ELSE 'run.continued' END", "ELSE 'run.succeeded' END"),
     guard("lock_order", "a continuation deadlocks with a signal", "the_task_is_locked_before_its_run",
-          "commit_step", "PERFORM @schema@.lock_continuing_tasks(p_run_ids, p_next);", "NULL;"),
+          "commit_locks", "PERFORM @schema@.lock_continuing_tasks(p_run_ids, p_next);", "NULL;"),
     guard("signals", "a signal for the old run is lost", FOLLOW,
           "close", "        IF r.continued_as IS NOT NULL THEN", "        IF false THEN"),
     guard("controls", "a cancellation by the first run's ID misses the task", FOLLOW,

@@ -51,7 +51,7 @@ PLAIN = (
         "claim_gate",
         "a call is claimed while the gate is closed",
         "commit_step",
-        "    AND @schema@.why_closed(c) IS NULL;",
+        "    AND @schema@.why_closed(v_control) IS NULL;",
         ";",
     ),
     differs(

@@ -38,6 +38,8 @@ def ignored(signature, body, short_path):
     """The parameters whose values are not read before the short path returns."""
     code = re.match(rf".*?\.{short_path}\(.*?\bRETURN;", body, re.S)[0]
     must_be_empty = " ".join(re.findall(r"\b0 = ALL \(ARRAY\[(.*?)\]\)\s+(?:AND|THEN)", code, re.S))
+    for lengths in re.findall(r"\b0 = ALL \((v_\w+)\)", code):
+        must_be_empty += re.search(rf"{lengths} +integer\[\] :=[^;]*", code)[0]
     # A check of an array's length or of a value's size lets any small value through.
     without_sizes = re.sub(r"\b(?:cardinality|length|pg_column_size)\(p_\w+(?:\[1\])?\)", "", code)
     return parameters(signature) - parameters(without_sizes) - parameters(must_be_empty)
@@ -59,12 +61,12 @@ def test_a_short_path_reads_what_it_is_passed(short_path):
 @pytest.mark.parametrize(
     ("text", "replacement", "is_ignored"),
     [
-        ("v_n := ", "PERFORM p_new[1]; v_n := ", True),
+        ("v_gate_open := ", "PERFORM p_new[1]; v_gate_open := ", True),
         ("cardinality(p_owners)", "cardinality(p_new), cardinality(p_owners)", True),
         ("pg_column_size(p_outputs[1])", "pg_column_size(p_new[1]), pg_column_size(p_outputs[1])", True),
         ("cardinality(p_e_item)", "cardinality(p_new), cardinality(p_e_item)", False),
         ("p_listen[1]", "p_new[1], p_listen[1]", False),
-        ("commit_plain(c,", "commit_plain(c, p_new[1],", False),
+        ("commit_plain(v_control,", "commit_plain(v_control, p_new[1],", False),
     ],
     ids=["general path", "length", "size", "must be empty", "must be null", "passed"],
 )

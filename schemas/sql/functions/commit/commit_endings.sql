@@ -71,3 +71,38 @@ BEGIN
     PERFORM @schema@.emit_events(t, v_events, p_traced => v_untraced < cardinality(p_ended));
     RETURN v_followups;
 END $$;
+
+-- write_endings: the part of commit_step() that cancels children and ends runs. Internal; the caller holds the locks.
+-- p_has_open: see commit_endings(). o_followups: some were queued.
+-- o_next_of_key: by run, the next run of its key. o_next_runs: by item, the run that its mailbox has started.
+CREATE OR REPLACE FUNCTION @schema@.write_endings(t timestamptz, p_actions @schema@.commit_actions,
+    p_runs @schema@.fenced_run[], p_has_open boolean, p_run_ids uuid[], p_commit_ids uuid[], p_outputs jsonb[],
+    p_cancel text[], p_next jsonb[], p_mailbox jsonb[],
+    OUT o_followups boolean, OUT o_next_of_key jsonb, OUT o_next_runs uuid[])
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_closed record;
+BEGIN
+    o_followups := false;
+    IF num_nonnulls(VARIADIC p_cancel) > 0 THEN
+        SELECT bool_or(@schema@.request_child_cancels(t, p_run_ids[n], string_to_array(p_cancel[n], ' '))) IS TRUE
+        INTO o_followups
+        FROM unnest(p_actions.written) n WHERE p_cancel[n] IS NOT NULL AND p_actions.endings[n] IS NULL;
+    END IF;
+    IF p_actions.ended IS NULL THEN
+        RETURN;
+    END IF;
+    IF num_nonnulls(VARIADIC p_next) > 0 THEN
+        PERFORM @schema@.continue_runs(t, p_actions.ended, p_run_ids, p_next);
+    END IF;
+    IF p_actions.holders IS NOT NULL THEN
+        o_next_of_key := @schema@.hand_over_keys(t, p_actions.holders);
+    END IF;
+    o_followups := @schema@.commit_endings(t, p_actions.ended, p_runs, p_commit_ids, p_actions.endings, p_outputs,
+                                           p_next, p_has_open) OR o_followups;
+    IF p_actions.linked IS NOT NULL THEN
+        v_closed := @schema@.close_mailboxes(t, p_run_ids, p_mailbox, p_actions.linked);
+        o_next_runs := v_closed.o_next;
+        o_followups := o_followups OR v_closed.o_queued OR (o_next_of_key IS NOT NULL AND o_next_runs IS NOT NULL);
+    END IF;
+END $$;

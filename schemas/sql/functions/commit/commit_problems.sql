@@ -34,6 +34,30 @@ BEGIN
         WHEN p_output_bytes > p_max_output_bytes THEN 'the output is larger than ' || p_max_output_bytes || ' bytes' END);
 END $$;
 
+-- decision_problems: decision_problem() for each item that could have one.
+CREATE OR REPLACE FUNCTION @schema@.decision_problems(p_control @schema@.control, p_finish text[], p_retry_ms bigint[],
+    p_wait_mode text[], p_wait_signal text[], p_wait_until timestamptz[], p_wait_ms bigint[], p_w_item integer[],
+    p_checkpoints jsonb[], p_journals jsonb[], p_outputs jsonb[]) RETURNS jsonb[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_problems jsonb[];
+BEGIN
+    FOR n IN 1 .. cardinality(p_finish) LOOP
+        IF num_nonnulls(p_wait_mode[n], p_wait_signal[n], p_wait_until[n], p_wait_ms[n], p_retry_ms[n]) > 0
+           OR p_finish[n] NOT IN ('succeeded', 'failed') OR pg_column_size(p_outputs[n]) > p_control.max_output_bytes
+           OR greatest(pg_column_size(p_checkpoints[n]), pg_column_size(p_journals[n])) > p_control.max_body_bytes
+           OR n = ANY (p_w_item) THEN
+            v_problems[n] := @schema@.decision_problem(p_finish[n], p_retry_ms[n], p_wait_mode[n], p_wait_signal[n],
+                p_wait_until[n], p_wait_ms[n], n = ANY (p_w_item), pg_column_size(p_checkpoints[n]),
+                -- An SDK checks a step's result before encryption, which adds a third.
+                CASE WHEN p_journals[n] ? '$sealed' AND jsonb_typeof(p_journals[n]) = 'object'
+                     THEN pg_column_size(p_journals[n]) / 4 * 3 ELSE pg_column_size(p_journals[n]) END,
+                pg_column_size(p_outputs[n]), p_control.max_body_bytes, p_control.max_output_bytes);
+        END IF;
+    END LOOP;
+    RETURN v_problems;
+END $$;
+
 -- foreign_operations: each of p_ids must be an operation of its item's run, or one of the item's intents p_new_ids.
 CREATE OR REPLACE FUNCTION @schema@.foreign_operations(p_problems jsonb[], p_verb text, p_run_ids uuid[], p_items integer[],
     p_ids text[], p_new_items integer[], p_new_ids text[]) RETURNS jsonb[]

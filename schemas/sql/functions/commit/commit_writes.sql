@@ -87,3 +87,29 @@ BEGIN
     END IF;
     RETURN true;
 END $$;
+
+-- schedule_runs: stores what the runs that go on wait for, and parks, wakes or queues them. Returns true.
+CREATE OR REPLACE FUNCTION @schema@.schedule_runs(t timestamptz, p_actions @schema@.commit_actions, p_run_ids uuid[],
+    p_owners text[], p_outputs jsonb[], p_retry_ms bigint[], p_listen text[]) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    IF p_actions.retried IS NOT NULL THEN
+        UPDATE @schema@.run_data d SET failure = p_outputs[k.n]
+        FROM unnest(p_actions.retried) AS k(n) WHERE d.run_id = ANY (ARRAY[p_run_ids[k.n]]);
+    END IF;
+    IF p_actions.listens THEN
+        PERFORM @schema@.set_event_waits(t, array_agg(p_run_ids[k.n]), array_agg(p_listen[k.n]))
+        FROM unnest(p_actions.written) AS k(n) WHERE p_actions.endings[k.n] IS NULL AND p_retry_ms[k.n] IS NULL;
+    END IF;
+    IF p_actions.parked IS NOT NULL THEN
+        PERFORM @schema@.park_runs(p_actions.parked, t);
+    END IF;
+    IF p_actions.listening IS NOT NULL THEN
+        PERFORM @schema@.wake_runs(p_actions.listening, t,
+                                   @schema@.process_of(p_owners[array_position(p_run_ids, p_actions.listening[1])]));
+    END IF;
+    IF p_actions.ready IS NOT NULL THEN
+        PERFORM @schema@.queue_runs(p_actions.ready, t);
+    END IF;
+    RETURN true;
+END $$;
