@@ -19,8 +19,8 @@ struct admin_reply admin_rollback(struct admin *a, const struct json_value *requ
 // What a retry would reuse and repeat. An unknown step in `from` is the error OUTCOME_INVALID.
 // Only a request with dry_run gets a "refusal".
 struct admin_reply admin_retry_preview(struct admin *a, const struct json_value *request);
-// Only its "warning", "refusal", "decisions" and "after_cut". The journal is freed, because a bulk
-// retry reads many.
+// Only its "warning", "refusal", "decisions", "after_cut", and "kept" for retry(). The journal is
+// freed, because a bulk retry reads many.
 struct admin_reply admin_retry_summary(struct admin *a, const struct json_value *request);
 
 // What the request's lists "reuse", "undo" and "leave" say about the effect of this name.
@@ -38,12 +38,6 @@ const char *retry_decision_problem(const struct json_value *request,
                                    const struct json_value *preview, struct arena *arena);
 // The decisions of a preview, as JSON text for decide_effects().
 struct span retry_decisions(const struct json_value *preview, struct arena *arena);
-
-// The decrypted journal rows that a retry of run["run_id"] inherits. NULL: see a->failure.
-const struct json_value *retry_journal(struct admin *a, const struct json_value *run);
-// The "signals" of a preview, from the document of admin_retry_facts(). NULL: see a->failure.
-const struct json_value *retry_signals(struct admin *a, const struct json_value *facts,
-                                       const struct json_value *request);
 
 // The document of the SQL function admin_journal(), decrypted as far as the keys reach.
 struct admin_reply admin_journal(struct admin *a, const struct json_value *query);

@@ -215,6 +215,7 @@ struct fence_retry_item {
     struct json_span reply;     /* as in fence_submit_item */
     struct json_span decisions; /* see decide_effects() */
     struct json_span reuse_signals, leave_signals; /* arrays of names; the null span: none */
+    struct json_span kept;                         /* see signals_after_cut() */
     struct uuid_opt followed_by; /* a later run of its ordered key that is retried too */
     struct span reason;
     struct span traceparent, tracestate;

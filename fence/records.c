@@ -41,6 +41,7 @@ struct fence_retry_item fence_retry_item_of(const struct message *m, struct uuid
         .resume = m->resume,
         .reuse_signals = {m->reuse_signals},
         .leave_signals = {m->leave_signals},
+        .kept = {SPAN_LIT("{}")},
         .allow_superseded = m->allow_superseded,
         .allow_after_hook = m->allow_after_hook,
         .followed_by = {.is_null = true},

@@ -20,7 +20,7 @@ static bool prepare(struct admin *a, struct retry *retry, const char *via, const
     struct admin_reply preview = admin_retry_summary(a, request);
     if (preview.error != NULL && (!span_is_null(from) || retry_has_decisions(request)))
         return false;
-    a->failure = (struct admin_reply){0}; // a plain retry needs no encryption keys
+    a->failure = (struct admin_reply){0}; // a plain retry needs keys only for consumed signals
     struct message m;
     if (!control_decode(a, request, via, by, &m))
         return false;
@@ -28,6 +28,8 @@ static bool prepare(struct admin *a, struct retry *retry, const char *via, const
     *ret = fence_retry_item_of(&m, UUID_NIL);
     ret->from = from;
     ret->decisions.text = value_text(preview.value, "decisions");
+    if (preview.error == NULL)
+        ret->kept.text = value_text(preview.value, "kept");
     ret->followed_by.is_null = !uuid_parse(value_text(request, "followed_by"), &ret->followed_by.v);
     if (!span_is_null(from)) // the same request ID with another step is a conflict
         ret->of.digest = digest_span(

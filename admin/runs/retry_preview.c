@@ -6,7 +6,7 @@
 
 #include "base/nearest.h"
 #include "schemas/messages/intent.h"
-#include "schemas/messages/journal.h"
+#include "schemas/messages/journal_signals.h"
 
 // One step, call, child, sleep, signal wait or event.
 struct action {
@@ -296,7 +296,8 @@ static bool knows_step(struct admin *a, struct actions actions, struct span from
     return false;
 }
 
-const struct json_value *retry_journal(struct admin *a, const struct json_value *run)
+// The decrypted journal rows that a retry of run["run_id"] inherits. NULL: see a->failure.
+static const struct json_value *retry_journal(struct admin *a, const struct json_value *run)
 {
     const struct json_value *query = value_with(a->arena, NULL, "run", json_get(run, "run_id"));
     struct admin_reply journal = admin_journal(a, value_with_true(a->arena, query, "inherited"));
@@ -329,26 +330,62 @@ static struct span refusal_of(const struct json_value *facts)
                                                : outcome_sentence(code));
 }
 
+// `report` has the options "kept" and "decisions" of signals_after_cut(), or is NULL.
 static struct admin_reply read_facts(struct admin *a, const struct json_value *request,
-                                     const struct json_value *decisions)
+                                     const struct json_value *report)
 {
-    if (!json_bool(json_get(request, "dry_run"))) // the retry itself finds any refusal
-        return admin_query(a, &query_retry_facts, admin_run_query(a, request));
-    const struct json_value *options =
-        value_with(a->arena, value_with(a->arena, request, "reason", NULL), "decisions", decisions);
-    return admin_query(a, &query_retry_facts,
-                       value_with(a->arena, admin_run_query(a, request), "options", options));
+    const struct json_value *query = admin_run_query(a, request);
+    if (report == NULL && !json_bool(json_get(request, "dry_run"))) // the retry finds any refusal
+        return admin_query(a, &query_retry_facts, query);
+    const struct json_value *options = value_with(a->arena, request, "reason", NULL);
+    options = value_with(a->arena, options, "kept", json_get(report, "kept"));
+    options = value_with(a->arena, options, "decisions", json_get(report, "decisions"));
+    return admin_query(a, &query_retry_facts, value_with(a->arena, query, "options", options));
 }
 
-struct admin_reply admin_retry_preview(struct admin *a, const struct json_value *request)
+// The `report` of read_facts() about the consumed signals. `own` is the task's journal; those of
+// its children are read here. NULL: see a->failure.
+static const struct json_value *report_signals(struct admin *a, const struct json_value *facts,
+                                               const struct json_value *own,
+                                               const struct json_value *request)
+{
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *kept = json_new_object(b), *decisions = json_new_array(b);
+    struct span last = SPAN_NULL;
+    for (struct json_iter it = json_iter(json_get(facts, "signals")); json_next(&it);) {
+        struct span signal = value_text(it.value, "signal"), run = value_text(it.value, "run_id");
+        struct json_node *decision = json_new_object(b);
+        json_put_text(b, decision, "signal", signal);
+        json_put_text(b, decision, "decision", span_of(retry_signal_decision(request, signal)));
+        json_push(b, decisions, decision);
+        if (!json_bool(json_get(it.value, "replays")) || span_eq(run, last))
+            continue;
+        bool is_own = span_eq(run, value_text(facts, "run_id"));
+        const struct json_value *rows = is_own ? own : retry_journal(a, it.value);
+        if (rows == NULL)
+            return NULL;
+        size_t n;
+        const struct journal_entry *entries =
+            journal_entries(rows, is_own ? value_text(request, "from") : SPAN_NULL, a->arena, &n);
+        json_set(b, kept, run, journal_kept_signals(entries, n, b, a->arena));
+        last = run;
+    }
+    struct json_node *report = json_new_object(b);
+    json_put_node(b, report, "kept", kept);
+    json_put_node(b, report, "decisions", decisions);
+    return json_seal(b, report);
+}
+
+// Sets *ret_report to that of report_signals(), if the preview needs one.
+static struct admin_reply preview_retry(struct admin *a, const struct json_value *request,
+                                        const struct json_value **ret_report)
 {
     struct span from = value_text(request, "from");
     bool fresh = json_bool(json_get(request, "fresh"));
     bool resume = json_bool(json_get(request, "resume"));
     if (fresh + resume + !span_is_null(from) > 1)
         return admin_fail(a, OUTCOME_INVALID, NULL, "from, resume and fresh exclude each other");
-    struct json_builder *none = json_builder_new(a->arena);
-    struct admin_reply found = read_facts(a, request, json_seal(none, json_new_array(none)));
+    struct admin_reply found = read_facts(a, request, NULL);
     const struct json_value *facts = found.value, *rows = NULL;
     if (found.error != NULL)
         return found;
@@ -368,14 +405,13 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     struct retry_stop stop = journal_retry_stop(rows, a->arena);
     if (!span_is_null(from) && !span_eq(from, stop.from) && !knows_step(a, actions, from))
         return a->failure;
-    const struct json_value *signals = retry_signals(a, facts, request);
-    if (signals == NULL)
-        return a->failure;
-    // An open decision may refuse the retry.
-    if (json_count(signals) > 0 && json_bool(json_get(request, "dry_run")))
-        found = read_facts(a, request, signals);
-    if (found.error != NULL)
-        return found;
+    if (!fresh && json_count(json_get(facts, "signals")) > 0) {
+        *ret_report = report_signals(a, facts, rows, request);
+        found = *ret_report == NULL ? a->failure : read_facts(a, request, *ret_report);
+        if (found.error != NULL)
+            return found;
+    }
+    const struct json_value *signals = json_get(found.value, "after_cut");
     struct span refusal = refusal_of(found.value);
     bool resumes_open_run = false;
     if (span_eq_text(value_text(facts, "outcome"), "task_active") && !retry_replaces_run(request)) {
@@ -417,6 +453,12 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
                             problem);
 }
 
+struct admin_reply admin_retry_preview(struct admin *a, const struct json_value *request)
+{
+    const struct json_value *report = NULL;
+    return preview_retry(a, request, &report);
+}
+
 // [{name, kind, undoable}] for the first things that an operator can decide, in `arena`.
 static const struct json_value *after_cut_of(const struct json_value *preview, struct arena *arena)
 {
@@ -446,7 +488,8 @@ struct admin_reply admin_retry_summary(struct admin *a, const struct json_value 
 {
     struct arena *outer = a->arena, *scratch CLEANUP(arena_drop) = arena_new();
     a->arena = scratch;
-    struct admin_reply preview = admin_retry_preview(a, request);
+    const struct json_value *report = NULL;
+    struct admin_reply preview = preview_retry(a, request, &report);
     a->arena = outer;
     if (preview.error != NULL)
         return admin_fail(a, preview.outcome, arena_dup_text(outer, span_of(preview.fix)), "%s",
@@ -455,6 +498,9 @@ struct admin_reply admin_retry_summary(struct admin *a, const struct json_value 
         value_with_text(outer, NULL, "decisions", retry_decisions(preview.value, scratch));
     summary = value_with_text(outer, summary, "warning", value_text(preview.value, "warning"));
     summary = value_with_text(outer, summary, "refusal", value_text(preview.value, "refusal"));
+    summary = value_with_text(outer, summary, "kept",
+                              report == NULL ? SPAN_LIT("{}")
+                                             : json_write(json_get(report, "kept"), scratch));
     summary = value_with(outer, summary, "after_cut", after_cut_of(preview.value, outer));
     return admin_value_reply(a, OUTCOME_OK, summary);
 }

@@ -131,6 +131,7 @@ static const struct db_param retry_params[] = {
     RETRY(reply),
     RETRY(reuse_signals),
     RETRY(leave_signals),
+    RETRY(kept),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

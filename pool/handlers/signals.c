@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "schemas/messages/journal.h"
+#include "schemas/messages/journal_signals.h"
 
 static bool until_waited(const struct session *s)
 {
@@ -44,59 +44,6 @@ static bool has_signal(const struct json_value *signals, const char *field, stru
 
 /* ---- signals in an SDK's journal ---- */
 
-struct tally {
-    struct span *names;
-    int64_t *counts;
-    size_t n;
-};
-
-static struct tally tally_new(size_t capacity, struct arena *arena)
-{
-    return (struct tally){arena_array(arena, capacity + 1, sizeof(struct span)),
-                          arena_array(arena, capacity + 1, sizeof(int64_t)), 0};
-}
-
-static void tally_add(struct tally *tally, struct span name)
-{
-    size_t i = tally->n;
-    while (i > 0 && !span_eq(tally->names[i - 1], name))
-        i--;
-    if (i > 0) {
-        tally->counts[i - 1]++;
-        return;
-    }
-    tally->names[tally->n] = name;
-    tally->counts[tally->n++] = 1;
-}
-
-/* {name: count}, for p_mailbox of commit_step(). */
-static struct json_node *tally_node(const struct tally *tally, struct json_builder *b,
-                                    struct arena *arena)
-{
-    struct json_node *counts = json_new_object(b);
-    for (size_t i = 0; i < tally->n; i++)
-        json_put_integer(b, counts, arena_dup_text(arena, tally->names[i]), tally->counts[i]);
-    return counts;
-}
-
-/* The name of the signal that a journal entry received, or the null span. An action's name has a
- * number after '#' if it is repeated. */
-static struct span received_by(const struct json_value *entry)
-{
-    const struct span prefix = SPAN_LIT("$signal:");
-    struct span name = json_text(json_get(entry, "name"));
-    if (!span_is_null(journal_flow_signal(entry)))
-        return journal_flow_signal(entry);
-    if (!span_eq_text(json_text(json_get(entry, "type")), "done") ||
-        !span_starts_with(name, prefix) || json_get(entry, "error") != NULL)
-        return SPAN_NULL;
-    name = (struct span){name.p + prefix.n, name.n - prefix.n};
-    const char *mark = memrchr(name.p, '#', name.n);
-    if (mark != NULL)
-        name.n = (size_t)(mark - name.p);
-    return name;
-}
-
 bool signals_rewind(const struct session *s, struct arena *arena, struct decision *ret)
 {
     if (s->prev_run_id.is_null || s->revision != 1 ||
@@ -106,18 +53,13 @@ bool signals_rewind(const struct session *s, struct arena *arena, struct decisio
     size_t received = 0, n = 0;
     for (struct json_iter row = json_iter(rows); json_next(&row);)
         for (struct json_iter it = json_iter(json_get(row.value, "entries")); json_next(&it);)
-            received += !span_is_null(received_by(it.value));
+            received += !span_is_null(journal_received_signal(it.value));
     const struct journal_entry *entries = journal_sdk_entries(rows, arena, &n);
-    struct tally kept = tally_new(received, arena);
     struct span rollback = SPAN_NULL;
     for (size_t i = 0; i < n; i++) {
         if (journal_keeps_rollback(&entries[i]))
             rollback = entries[i].name;
-        struct span name = entries[i].kept ? received_by(entries[i].value) : SPAN_NULL;
-        if (span_is_null(name))
-            continue;
-        tally_add(&kept, name);
-        received--;
+        received -= entries[i].kept && !span_is_null(journal_received_signal(entries[i].value));
     }
     *ret = decision_empty("rewind");
     ret->by_pool = true;
@@ -125,7 +67,7 @@ bool signals_rewind(const struct session *s, struct arena *arena, struct decisio
     struct json_builder *b = json_builder_new(arena);
     struct json_node *mailbox = json_new_object(b);
     if (received > 0)
-        json_put_node(b, mailbox, "kept", tally_node(&kept, b, arena));
+        json_put_node(b, mailbox, "kept", journal_kept_signals(entries, n, b, arena));
     ret->mailbox.text = json_build(b, mailbox);
     b = json_builder_new(arena);
     struct json_node *notes = json_new_object(b);

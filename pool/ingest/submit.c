@@ -13,6 +13,7 @@
 #include "base/startup.h"
 #include "base/stop_point.h"
 #include "broker/receipt.h"
+#include "fence/calls/kept_signals.h"
 #include "fence/calls/keyed_events.h"
 #include "pool/ingest/lease_int.h"
 #include "pool/ingest/peers_int.h"
@@ -516,7 +517,9 @@ static enum outcome offer_retries(struct submit *s, struct task_record **records
         items[i] = fence_retry_item_of(&records[i]->message, records[i]->run_id);
         items[i].reply.text = records[i]->reply;
     }
-    enum outcome o = fence_retry(s->fence, items, n, s->call, &rows);
+    enum outcome o = fence_read_kept_signals(s->fence, items, n, s->call);
+    if (o == OUTCOME_OK)
+        o = fence_retry(s->fence, items, n, s->call, &rows);
     if (o != OUTCOME_OK)
         return o;
     for (size_t i = 0; i < n; i++) {

@@ -15,7 +15,7 @@ DECLARE
         "admin_schedule_inputs": "wov", "admin_run_schedule": "o", "admin_backfill_schedule": "o",
 
         "submit": "wo", "acquire": "w", "claim": "w", "renew": "w", "release": "w",
-        "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",
+        "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w", "retry_journals": "w",
 
         "step_history": "w", "commit_step": "w", "run_updates": "w", "take_notices": "w",
         "admit_build": "w", "move_lease": "w", "keep_claims": "w",

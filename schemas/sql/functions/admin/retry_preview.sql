@@ -20,7 +20,7 @@ END $$;
 -- allow_unsettled. replays: see replays_journal(). calls has the decisive operation of each step, in the state remains,
 -- stale, undone, undoing, undo_failed, failed, unsent or unsettled.
 -- Its effect is {operation_id, undoable} if it would hold new calls until the retry reaches it.
--- refusal is retry_refusal() for {options}.
+-- refusal is retry_refusal() for {options}, and after_cut is signals_after_cut(). signals is signal_facts().
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_retry_facts(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -39,6 +39,8 @@ BEGIN
         SELECT jsonb_build_object('run_id', r.run_id, 'tenant_id', r.tenant_id, 'task_id', r.task_id,
                    'replays', @schema@.replays_journal(r.run_id), 'status', r.status,
                    'refusal', @schema@.retry_refusal(r, p_query -> 'options'),
+                   'after_cut', CASE WHEN p_query ? 'options'
+                                     THEN @schema@.signals_after_cut(r.run_id, p_query -> 'options') ELSE '[]' END,
                    'outcome', CASE WHEN r.run_id <> (SELECT k.active_run_id FROM @schema@.agent_tasks k
                                                      WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id) THEN 'run_mismatch'
                                    WHEN r.status IN ('pending', 'running') THEN 'task_active'

@@ -27,31 +27,66 @@ BEGIN
             WHERE r.run_id = p_run_id OR NOT EXISTS (SELECT FROM @schema@.parent_operations(s.chain) o WHERE @schema@.effect_remains(o)));
 END $$;
 
--- signal_refusal: why the retry of this run needs a decision first; or NULL.
--- Without decisions, the caller has not read the journal. The ledger then shows the cut: the first action that was undone.
--- p_options are those of retry_refusal().
+-- signals_after_cut: [{signal, run_id, task_id, decision}] for the consumed signals that a retry of this run goes back
+-- past. p_options are those of retry_refusal().
+-- A journal may be encrypted, so the caller reads it, and reports in "kept" how many signals of each name the retry
+-- keeps: {run ID: {name: count}}. rewind_signals() later acts on the same counts. A journal that is not reported keeps
+-- none. A handler without a journal starts from the beginning, unless it resumes.
+CREATE OR REPLACE FUNCTION @schema@.signals_after_cut(p_run_id uuid, p_options jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_signals   jsonb := CASE WHEN NOT p_options @> '{"fresh": true}' THEN @schema@.signal_facts(p_run_id) END;
+    v_decisions jsonb := nullif(p_options -> 'decisions', 'null');
+    v_kept      jsonb := nullif(p_options -> 'kept', 'null');
+BEGIN
+    IF v_signals IS NULL THEN
+        RETURN '[]';
+    END IF;
+    v_kept := coalesce(v_kept, @schema@.kept_for_previous_release(p_run_id, v_decisions));
+    RETURN (SELECT coalesce(jsonb_agg(jsonb_build_object(
+                       'signal', s.signal, 'run_id', s.run_id, 'task_id', s.task_id,
+                       'decision', (SELECT min(d ->> 'decision') FROM jsonb_array_elements(v_decisions) d
+                                    WHERE d ->> 'signal' = s.signal))), '[]')
+            FROM jsonb_to_recordset(v_signals) AS s(signal text, nth bigint, run_id text, task_id text, replays boolean)
+            WHERE CASE WHEN s.replays THEN s.nth > coalesce((v_kept -> s.run_id ->> s.signal)::bigint, 0)
+                       ELSE NOT p_options @> '{"resume": true}' END);
+END $$;
+
+-- kept_for_previous_release: stands in for the report "kept", which release 0.9.0 does not send. Its command lists the
+-- signals that are not kept among its decisions. Its pods read no journal, so only an undo shows where the cut is.
+CREATE OR REPLACE FUNCTION @schema@.kept_for_previous_release(p_run_id uuid, p_decisions jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_undone text[] := CASE WHEN p_decisions IS NULL
+                            THEN @schema@.undone_operations(@schema@.chain_family(p_run_id), true) END;
+BEGIN
+    RETURN (SELECT jsonb_object_agg(k.run_id, k.counts) FROM (
+        SELECT r.run_id, jsonb_object_agg(s.name, s.nth) AS counts
+        FROM @schema@.consumed_signals(p_run_id) s, @schema@.last_of_chain(s.chain) AS r(run_id)
+        WHERE (p_decisions @> jsonb_build_array(jsonb_build_object('signal', s.name, 'run_id', r.run_id))) IS NOT TRUE
+          AND NOT EXISTS (SELECT FROM @schema@.operations_of_chain(s.chain) o
+                          WHERE o.created_at < s.at AND o.operation_id = ANY (v_undone))
+        GROUP BY r.run_id) k);
+END $$;
+
+-- signal_refusal: why the retry of this run needs a decision first; or NULL. p_options are those of retry_refusal().
 CREATE OR REPLACE FUNCTION @schema@.signal_refusal(r @schema@.agent_runs, p_options jsonb) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_named  jsonb := coalesce(p_options -> 'signals', '[]');
-    v_resume boolean := p_options @> '{"resume": true}';
-    v_name   text;
+    v_name text;
+    v_run  uuid;
 BEGIN
-    IF jsonb_typeof(p_options -> 'decisions') = 'array' THEN
-        SELECT min(d ->> 'signal') INTO v_name FROM jsonb_array_elements(p_options -> 'decisions') d
-        WHERE d ->> 'decision' IS NULL AND NOT v_named ? (d ->> 'signal');
-    ELSE
-        SELECT min(s.name) INTO v_name FROM @schema@.consumed_signals(r.run_id) s
-        WHERE NOT v_named ? s.name AND (
-              (s.chain = r.first_run_id AND NOT v_resume AND NOT @schema@.replays_journal(r.run_id))
-           OR EXISTS (SELECT FROM @schema@.operations_of_chain(s.chain) o
-                      WHERE o.created_at < s.at AND o.operation_id IN (
-                          SELECT unnest(@schema@.undone_operations(@schema@.chain_family(r.run_id), true)))));
-    END IF;
+    SELECT s.signal, s.run_id INTO v_name, v_run
+    FROM jsonb_to_recordset(@schema@.signals_after_cut(r.run_id, p_options))
+         AS s(signal text, run_id uuid, decision text)
+    WHERE s.decision IS NULL AND NOT coalesce(p_options -> 'signals', '[]') ? s.signal ORDER BY s.signal LIMIT 1;
     IF v_name IS NOT NULL AND p_options @> '{"is_record": true}' THEN
         RETURN format('the signal %1$s was consumed after the cut; retry with "reuse_signals": ["%1$s"] to receive it '
                       'again, or with "leave_signals": ["%1$s"] to wait for a new one. From an SDK, use '
                       '`holdfast retry` instead, which decides about signal:%1$s', v_name);
+    ELSIF v_name IS NOT NULL AND p_options -> 'kept' = '{}' AND @schema@.replays_journal(v_run) THEN
+        RETURN format('the signal %s may have been consumed after the cut, but the journal could not be read; '
+                      '`holdfast retry --dry-run` shows why', v_name);
     END IF;
     RETURN CASE WHEN v_name IS NOT NULL THEN format('the signal %1$s was consumed after the cut; retry with --reuse signal:%1$s to receive it '
                                                     'again, or with --leave signal:%1$s to wait for a new one', v_name) END;

@@ -14,6 +14,7 @@
 --   p_allow_after_hook   although a failure hook may have undone work; otherwise that is not_allowed. See hook_refusal()
 --   p_decisions          about effects and signals after the cut; see decide_effects() and mailbox/reuse.sql
 --   p_reuse_signals, p_leave_signals   arrays of names: the same decisions about signals, for a record
+--   p_kept               the signals that the journals keep; see signals_after_cut() and retry_journals()
 --   p_traceparent, p_tracestate   NULL: those of the retried run
 --   p_task_wait_ms       as in submit
 --   p_reply              as in submit; the new run keeps only its headers, in place of the submission's
@@ -37,7 +38,7 @@ CREATE OR REPLACE FUNCTION @iface@.retry(
     p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL,
     p_from text[] DEFAULT NULL, p_allow_superseded boolean[] DEFAULT NULL, p_followed_by uuid[] DEFAULT NULL,
     p_allow_after_hook boolean[] DEFAULT NULL, p_decisions jsonb[] DEFAULT NULL, p_reply jsonb[] DEFAULT NULL,
-    p_reuse_signals jsonb[] DEFAULT NULL, p_leave_signals jsonb[] DEFAULT NULL)
+    p_reuse_signals jsonb[] DEFAULT NULL, p_leave_signals jsonb[] DEFAULT NULL, p_kept jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -130,7 +131,7 @@ BEGIN
                        @schema@.retry_refusal(r, jsonb_build_object('fresh', p_fresh[g.n], 'resume', p_resume[g.n], 'from', p_from[g.n],
                            'allow_unsettled', p_allow_unsettled[g.n], 'allow_superseded', p_allow_superseded[g.n],
                            'allow_after_hook', p_allow_after_hook[g.n], 'followed_by', p_followed_by[g.n],
-                           'decisions', p_decisions[g.n],
+                           'decisions', p_decisions[g.n], 'kept', p_kept[g.n],
                            'signals', coalesce(p_reuse_signals[g.n], '[]') || coalesce(p_leave_signals[g.n], '[]'),
                            'is_record', p_source[g.n] ~ '/[0-9]+/[0-9]+/[0-9]+$')) AS refusal,
                        CASE WHEN p_fresh[g.n] AND r.run_id IS NOT NULL THEN
@@ -264,6 +265,34 @@ BEGIN
         RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'superseded', true);
     END IF;
     v_why := CASE WHEN NOT (v_fresh OR p_options @> '{"allow_after_hook": true}') THEN @schema@.hook_refusal(r.run_id, v_resume) END;
-    v_why := coalesce(v_why, CASE WHEN NOT v_fresh THEN @schema@.signal_refusal(r, p_options) END);
+    v_why := coalesce(v_why, @schema@.signal_refusal(r, p_options));
     RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'detail', v_why) END; -- clients show the detail
+END $$;
+
+-- retry_journals: the runs whose journals the caller of retry() reads for p_kept.                     interface; worker
+--
+--   p_tenant, p_task, p_run_id   as in retry()
+--
+-- Returns the last run of the task and of each child, if that has consumed a signal and replays a journal.
+-- Errors: 22023, 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.retry_journals(p_tenant text[], p_task text[], p_run_id uuid[])
+RETURNS TABLE (item integer, run_id uuid)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+@plan_batch@
+AS $$
+DECLARE
+    v_n     integer := @schema@.batch_check('retry_journals',
+                                            ARRAY[cardinality(p_tenant), cardinality(p_task), cardinality(p_run_id)]);
+    v_tasks text[] := @schema@.control_tasks(p_tenant, p_task, p_run_id);
+BEGIN
+    RETURN QUERY
+    SELECT DISTINCT g.n, s.run_id FROM generate_series(1, v_n) AS g(n)
+    CROSS JOIN LATERAL (SELECT k.active_run_id FROM @schema@.agent_tasks k
+                        WHERE k.tenant_id = p_tenant[g.n] AND k.task_id = v_tasks[g.n] OFFSET 0) k
+    CROSS JOIN LATERAL (SELECT r.run_id FROM @schema@.agent_runs r
+                        WHERE r.run_id = k.active_run_id AND r.status || '' NOT IN ('pending', 'running') OFFSET 0) r
+    CROSS JOIN LATERAL jsonb_to_recordset(@schema@.signal_facts(r.run_id)) AS s(run_id uuid, replays boolean)
+    WHERE s.replays ORDER BY 1, 2;
 END $$;
