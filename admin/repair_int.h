@@ -55,9 +55,6 @@ const struct json_value *admin_with_payloads(struct admin *a, const struct json_
 
 // The "undos" that a cancellation would start.
 struct admin_reply admin_cancel_preview(struct admin *a, const struct json_value *request);
-// Adds them to the reply of a request that has cancelled its run.
-struct admin_reply admin_with_undos(struct admin *a, const struct json_value *request,
-                                    struct admin_reply reply);
 
 // Whether a retry asks for a new run even if the last one is waiting after an error.
 bool retry_replaces_run(const struct json_value *request);

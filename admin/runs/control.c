@@ -7,17 +7,7 @@
 #include "schemas/messages/message.h"
 #include "schemas/messages/upload.h"
 
-static enum outcome cancel(struct fence *lane, const struct message *m, struct arena *arena,
-                           struct control_answer *ret)
-{
-    struct fence_cancel_item item = fence_cancel_item_of(m);
-    struct fence_cancel_result *r;
-    enum outcome outcome = fence_cancel(lane, &item, 1, arena, &r);
-    if (outcome == OUTCOME_OK)
-        *ret = (struct control_answer){r->outcome,  r->first_outcome, r->run_id, r->status,
-                                       r->detached, "detached",       SPAN_NULL};
-    return outcome;
-}
+enum { BATCH = 50 };
 
 // The front ends set only the handler and the input.
 static struct fence_submit_item start_of(const struct message *m)
@@ -137,6 +127,27 @@ struct admin_reply control_failure(struct admin *a, enum outcome outcome)
                       fence_error(a->lane));
 }
 
+size_t control_send_all(struct admin *a, const char *via, size_t n, control_sender *send,
+                        void *context)
+{
+    size_t sent = 0, batch = BATCH;
+    enum outcome outcome = n > 0 ? control_connect(a, via) : OUTCOME_OK;
+    while (sent < n && outcome == OUTCOME_OK) {
+        size_t count = n - sent < batch ? n - sent : batch;
+        outcome = send(a, context, sent, count);
+        if (outcome == OUTCOME_OK) {
+            sent += count;
+        } else if (count > 1 && (fence_may_be_one(a->lane, outcome) || outcome == OUTCOME_DB_BUG)) {
+            // One task is locked, or the batch exceeds control.max_batch. Nothing was written.
+            batch = 1;
+            outcome = OUTCOME_OK;
+        }
+    }
+    if (outcome != OUTCOME_OK)
+        control_failure(a, outcome);
+    return sent;
+}
+
 static struct admin_reply apply_record(struct admin *a, const struct json_value *request,
                                        const char *via, const char *by)
 {
@@ -151,8 +162,7 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
         return admin_fail(a, outcome, NULL, "no pod ever declared a handler \"%.*s\"",
                           SPAN_ARG(m.handler));
     if (outcome == OUTCOME_OK)
-        outcome = m.type == MESSAGE_CANCEL ? cancel(a->lane, &m, a->arena, &answer)
-                                           : signal_run(a->lane, &m, a->arena, &answer);
+        outcome = signal_run(a->lane, &m, a->arena, &answer);
     return outcome == OUTCOME_OK ? control_reply(&answer, a->arena) : control_failure(a, outcome);
 }
 
@@ -178,11 +188,7 @@ static struct admin_reply apply(struct admin *a, struct span type, const struct 
                                                      : admin_retry_all(a, &request, 1, via, by)[0];
     if (!span_eq_text(type, "cancel"))
         return apply_record(a, request, via, by);
-    return admin_with_undos(
-        a, request,
-        json_bool(json_get(request, "no_undo"))
-            ? admin_act(a, &request_cancel_without_undos, admin_repair_query(a, request))
-            : apply_record(a, request, via, by));
+    return admin_cancel_all(a, &request, 1, via, by)[0];
 }
 
 struct admin_reply admin_control(struct admin *a, struct span record, const char *via,

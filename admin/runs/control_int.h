@@ -24,9 +24,20 @@ enum outcome control_connect(struct admin *a, const char *via);
 struct admin_reply control_failure(struct admin *a, enum outcome outcome);
 struct admin_reply control_reply(const struct control_answer *answer, struct arena *arena);
 
+// Applies `count` requests from the position `first` in one transaction on a->lane.
+typedef enum outcome control_sender(struct admin *a, void *context, size_t first, size_t count);
+// Sends n requests in order, several at a time. Returns how many were applied. If that is less than
+// n, see a->failure.
+size_t control_send_all(struct admin *a, const char *via, size_t n, control_sender *send,
+                        void *context);
+
 // Retries the runs of n different tasks, in order, and returns a reply for each request. After a
 // database error, the requests that were not yet sent have that error too.
 struct admin_reply *admin_retry_all(struct admin *a, const struct json_value *const *requests,
                                     size_t n, const char *via, const char *by);
+// The same for cancellations, which all have no_undo or all lack it. A reply has the "undos" that
+// its cancellation has started.
+struct admin_reply *admin_cancel_all(struct admin *a, const struct json_value *const *requests,
+                                     size_t n, const char *via, const char *by);
 
 #endif

@@ -3,8 +3,6 @@
 
 #include "schemas/codec/canon.h"
 
-enum { BATCH = 50 };
-
 struct retry {
     const struct json_value *request;
     struct span warning; // of its preview
@@ -58,28 +56,20 @@ static struct admin_reply reply_of(struct admin *a, const struct retry *retry,
     return control_reply(&answer, a->arena);
 }
 
-// Returns the number of retries that have their reply. If that is less than n, see a->failure.
-static size_t send_all(struct admin *a, const struct retry *retries,
-                       const struct fence_retry_item *items, size_t n, const char *via)
+struct batch {
+    const struct retry *retries;
+    const struct fence_retry_item *items;
+};
+
+static enum outcome send_retries(struct admin *a, void *context, size_t first, size_t count)
 {
-    size_t sent = 0, batch = BATCH;
-    enum outcome outcome = n > 0 ? control_connect(a, via) : OUTCOME_OK;
-    while (sent < n && outcome == OUTCOME_OK) {
-        size_t count = n - sent < batch ? n - sent : batch;
-        struct fence_retry_result *results;
-        outcome = fence_retry(a->lane, items + sent, count, a->arena, &results);
-        if (outcome == OUTCOME_OK) {
-            for (size_t i = 0; i < count; i++, sent++)
-                *retries[sent].reply = reply_of(a, &retries[sent], &results[i]);
-        } else if (count > 1 && (fence_may_be_one(a->lane, outcome) || outcome == OUTCOME_DB_BUG)) {
-            // One task is locked, or the batch exceeds control.max_batch. Nothing was written.
-            batch = 1;
-            outcome = OUTCOME_OK;
-        }
-    }
-    if (outcome != OUTCOME_OK)
-        control_failure(a, outcome);
-    return sent;
+    const struct batch *batch = context;
+    const struct retry *retries = batch->retries + first;
+    struct fence_retry_result *results;
+    enum outcome outcome = fence_retry(a->lane, batch->items + first, count, a->arena, &results);
+    for (size_t i = 0; outcome == OUTCOME_OK && i < count; i++)
+        *retries[i].reply = reply_of(a, &retries[i], &results[i]);
+    return outcome;
 }
 
 struct admin_reply *admin_retry_all(struct admin *a, const struct json_value *const *requests,
@@ -96,7 +86,8 @@ struct admin_reply *admin_retry_all(struct admin *a, const struct json_value *co
         else
             replies[i] = a->failure;
     }
-    for (size_t i = send_all(a, retries, items, prepared, via); i < prepared; i++)
+    size_t sent = control_send_all(a, via, prepared, send_retries, &(struct batch){retries, items});
+    for (size_t i = sent; i < prepared; i++)
         *retries[i].reply = a->failure;
     return replies;
 }

@@ -326,7 +326,7 @@ static struct admin_reply *apply_to_runs(struct admin *a, struct admin_actor who
     struct followers *known = arena_alloc(a->arena, sizeof(*known));
     for (struct json_iter it = json_iter(runs); json_next(&it);) {
         const struct json_value *record = record_for(a, who, action, request, it.value, known);
-        if (!dry_run && starts_run(action, record, it.value)) {
+        if (!dry_run && (action == BULK_CANCEL || starts_run(action, record, it.value))) {
             positions[batched] = it.index;
             records[batched++] = record;
             continue;
@@ -335,9 +335,11 @@ static struct admin_reply *apply_to_runs(struct admin *a, struct admin_actor who
         if (replies[it.index].error != NULL)
             return replies;
     }
-    struct admin_reply *retried = admin_retry_all(a, records, batched, who.via, who.by);
+    struct admin_reply *applied = action == BULK_CANCEL
+                                      ? admin_cancel_all(a, records, batched, who.via, who.by)
+                                      : admin_retry_all(a, records, batched, who.via, who.by);
     for (size_t i = 0; i < batched; i++)
-        replies[positions[i]] = as_item(a, records[i], retried[i]);
+        replies[positions[i]] = as_item(a, records[i], applied[i]);
     return replies;
 }
 

@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION @iface@.admin_lookup(p_query jsonb) RETURNS TABLE (do
 LANGUAGE sql AS $$ SELECT '{}'::jsonb FROM pg_sleep(600) $$"""
 
 
+
 def fail_runs(site, count):
     site.db.sql("SELECT @iface@.register('{handler}', '{plan}', '{d}', '{NULL}', 'pod')")
     site.db.submit(*({"task": f"t{n}"} for n in range(count)))
@@ -36,6 +37,20 @@ def test_a_bulk_retry_shares_transactions(new_site, tmp_path):
         site.db.sql("UPDATE @schema@.control SET max_batch = 5")
         site.cli("bulk", "retry", "--handler", "plan", "--reason", "r")
         assert retry_transactions(site) == 13, "a batch that is refused is sent run by run"
+
+
+def test_a_bulk_cancel_shares_transactions(new_site, tmp_path):
+    transactions = "SELECT count(DISTINCT updated_at) FROM @schema@.agent_runs WHERE status = 'cancelled'"
+    with new_site(tmp_path) as site:
+        site.config = site.write_config("")
+        site.db.submit(*({"task": f"t{n}"} for n in range(120)))
+        lines = site.cli("bulk", "cancel", "--all", "--limit", "110", "--reason", "r", "--json").splitlines()
+        assert [json.loads(line)["outcome"] for line in lines] == ["cancelled"] * 110
+        assert site.db.one(transactions) == 3
+
+        site.db.sql("UPDATE @schema@.control SET max_batch = 5")
+        site.cli("bulk", "cancel", "--all", "--reason", "r")
+        assert site.db.one(transactions) == 13, "a batch that is refused is sent run by run"
 
 
 def test_a_timeout_is_reported_as_one_and_ends_the_statement(new_site, tmp_path):

@@ -75,12 +75,35 @@ BEGIN
             FROM @schema@.agent_runs r WHERE r.run_id = v_parent);
 END $$;
 
+-- cancel_undos: the document of admin_cancel_undos() for one run. Internal.
+CREATE OR REPLACE FUNCTION @schema@.cancel_undos(p_query jsonb) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_run    uuid := @schema@.named_run(p_query);
+    v_status text := (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = v_run);
+    v_undos  jsonb[] := '{}';
+    v_parent jsonb;
+BEGIN
+    IF NOT p_query @> '{"no_undo": true}' THEN
+        v_undos := @schema@.ending_undos(v_run, false);
+    END IF;
+    IF v_status IN ('pending', 'running') THEN
+        v_parent := @schema@.parent_consequences(v_run, v_undos);
+    END IF;
+    RETURN jsonb_build_object('run_id', v_run, 'status', v_status, 'undos', v_undos,
+        'outcome', CASE WHEN v_status IS NULL THEN 'missing' WHEN v_status IN ('pending', 'running') THEN 'ok' ELSE 'already_terminal' END)
+        || CASE WHEN v_parent IS NULL THEN '{}' ELSE jsonb_build_object('parent', v_parent) END
+        || coalesce((SELECT jsonb_build_object('warning', format('its input stays in a failing batch until holdfast retry %s --split', b.run_id))
+                     FROM @schema@.failing_source(v_run) b WHERE @schema@.is_batch(b.run_id)), '{}');
+END $$;
+
 -- admin_cancel_undos(p_query) → document                                interface; worker, operator
 --
--- What cancelling {run} or {tenant, task} would undo, or has begun to undo: {outcome, run_id, status, undos, warning}. undos has up
--- to 200 calls of rollback_summary(), of the run or of up to 1000 descendants; none with {no_undo}.
+-- What cancelling {run} or {tenant, task} would undo, or has begun to undo: {outcome, run_id, status, undos, warning}.
+-- undos has up to 200 calls of rollback_summary(), of the run or of up to 1000 descendants; none with {no_undo}.
 -- An open child also has parent: see parent_consequences(). Its undos are null if the family has over 200 operations.
--- Outcomes: ok, already_terminal, missing. Errors: 25001. Locks: none.
+-- An array of up to control.max_batch queries gets an array of documents.
+-- Outcomes: ok, already_terminal, missing. Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_cancel_undos(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -89,24 +112,15 @@ SET lock_timeout = '2s'
 SET timezone = 'UTC'
 @plan_batch@
 AS $$
-DECLARE
-    v_run    uuid := @schema@.named_run(p_query);
-    v_status text := (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = v_run);
-    v_undos  jsonb[] := '{}';
-    v_parent jsonb;
 BEGIN
     PERFORM @schema@.read_committed('admin_cancel_undos');
-    IF NOT p_query @> '{"no_undo": true}' THEN
-        v_undos := @schema@.ending_undos(v_run, false);
+    IF jsonb_typeof(p_query) = 'array' THEN
+        PERFORM @schema@.batch_check('admin_cancel_undos', ARRAY[jsonb_array_length(p_query)]);
+        RETURN QUERY SELECT jsonb_agg(@schema@.cancel_undos(q.query) ORDER BY q.n)
+        FROM jsonb_array_elements(p_query) WITH ORDINALITY AS q(query, n);
+    ELSE
+        RETURN QUERY SELECT @schema@.cancel_undos(p_query);
     END IF;
-    IF v_status IN ('pending', 'running') THEN
-        v_parent := @schema@.parent_consequences(v_run, v_undos);
-    END IF;
-    RETURN QUERY SELECT jsonb_build_object('run_id', v_run, 'status', v_status, 'undos', v_undos,
-        'outcome', CASE WHEN v_status IS NULL THEN 'missing' WHEN v_status IN ('pending', 'running') THEN 'ok' ELSE 'already_terminal' END)
-        || CASE WHEN v_parent IS NULL THEN '{}' ELSE jsonb_build_object('parent', v_parent) END
-        || coalesce((SELECT jsonb_build_object('warning', format('its input stays in a failing batch until holdfast retry %s --split', b.run_id))
-                     FROM @schema@.failing_source(v_run) b WHERE @schema@.is_batch(b.run_id)), '{}');
 END $$;
 
 -- admin_cancel_without_undos(p_query) → document                        interface; operator
