@@ -36,6 +36,11 @@ enum bulk_action { BULK_CANCEL, BULK_RETRY, BULK_SKIP };
 // cursor, resume and fresh. After an error, some of its runs may have been changed.
 struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk_action action,
                               const struct json_value *request);
+// {"candidates", "next_cursor"}: the IDs of up to 100,000 runs that the request may select, in the
+// order of the action. A page of admin_bulk() has to sort them all, unless its request has the next
+// of them, at most 1,000, in "among".
+struct admin_reply admin_bulk_candidates(struct admin *a, enum bulk_action action,
+                                         const struct json_value *request);
 
 // Stores why the workers of this pod did not start (workers_errors()), if the database is
 // reachable.

@@ -6,6 +6,7 @@
 #include "schemas/codec/canon.h"
 
 enum { LIST_PAGE = 50, BULK_PAGE = 100, GROUP_SLICE = 1000, SEARCH_MS = 1000, CODE_DIGITS = 12 };
+enum { CANDIDATES_MAX = 100'000 };
 
 static bool is_unfinished(struct span status)
 {
@@ -80,16 +81,24 @@ static bool check_filter(struct admin *a, const struct json_value *query)
     return true;
 }
 
+// Makes the filter a query of admin_runs(). False: see a->failure.
+static bool resolve_filter(struct admin *a, const struct json_value **query)
+{
+    if (!check_filter(a, *query) || !admin_resolve_times(a, query))
+        return false;
+    if (selects_failing(*query))
+        *query = value_with_true(a->arena, *query, "failing");
+    return true;
+}
+
 static struct admin_reply read_page(struct admin *a, const struct json_value *query)
 {
-    if (!check_filter(a, query) || !admin_resolve_times(a, &query))
+    if (!resolve_filter(a, &query))
         return a->failure;
     int64_t limit, found = 0;
     if (!json_integer(json_get(query, "limit"), &limit))
         limit = LIST_PAGE;
     query = value_with_true(a->arena, query, "failures");
-    if (selects_failing(query))
-        query = value_with_true(a->arena, query, "failing");
     struct span group = value_text(query, "group"), next;
     if (!span_is_null(group)) // the database cannot filter by group, so read more than one page
         query = value_with_integer(a->arena, query, "limit", GROUP_SLICE);
@@ -145,8 +154,9 @@ struct span admin_preview_code(struct span selection, struct arena *arena)
 static const char *const verbs[] = {
     [BULK_CANCEL] = "cancel", [BULK_RETRY] = "retry", [BULK_SKIP] = "skip"};
 
-static struct admin_reply bulk_targets(struct admin *a, enum bulk_action action,
-                                       const struct json_value *request)
+// The reply's value is the filter of the request's page.
+static struct admin_reply bulk_filter(struct admin *a, enum bulk_action action,
+                                      const struct json_value *request)
 {
     const struct json_value *query = json_get(request, "filter");
     bool failing = selects_failing(query), skips_stopped = action == BULK_SKIP && !failing;
@@ -176,7 +186,27 @@ static struct admin_reply bulk_targets(struct admin *a, enum bulk_action action,
     if (!json_integer(json_get(request, "limit"), &limit))
         limit = BULK_PAGE;
     query = value_with_integer(a->arena, query, "limit", limit);
-    return read_page(a, value_with(a->arena, query, "cursor", json_get(request, "cursor")));
+    if (json_get(request, "among") != NULL)
+        query = value_with(a->arena, query, "among", json_get(request, "among"));
+    query = value_with(a->arena, query, "cursor", json_get(request, "cursor"));
+    return (struct admin_reply){.value = query};
+}
+
+static struct admin_reply bulk_targets(struct admin *a, enum bulk_action action,
+                                       const struct json_value *request)
+{
+    struct admin_reply filter = bulk_filter(a, action, request);
+    return filter.error != NULL ? filter : read_page(a, filter.value);
+}
+
+struct admin_reply admin_bulk_candidates(struct admin *a, enum bulk_action action,
+                                         const struct json_value *request)
+{
+    struct admin_reply filter = bulk_filter(a, action, request);
+    if (filter.error != NULL || !resolve_filter(a, &filter.value))
+        return a->failure;
+    return admin_query(a, &query_runs,
+                       value_with_integer(a->arena, filter.value, "candidates", CANDIDATES_MAX));
 }
 
 static bool contains(const struct json_value *ids, struct span id)

@@ -11,7 +11,7 @@
 #include "cli/commands/runs/retry_options.h"
 #include "cli/commands/runs/run_state.h"
 
-enum { BULK_CHUNK = 200, ID_LENGTH = UUID_TEXT_SIZE - 1 };
+enum { BULK_CHUNK = 200, SELECTION_PAGE = 1000, ID_LENGTH = UUID_TEXT_SIZE - 1 };
 
 static bool was_applied(const struct json_value *run)
 {
@@ -108,6 +108,8 @@ struct bulk {
     enum bulk_action action;
     const struct json_value *request;
     struct pager pager;
+    struct text candidates; // the IDs that have been read, in the order of the action
+    bool has_all_candidates;
     size_t refusals; // that a dry run has found
     struct text ids; // of the selected runs, in the order of the action
     // For each, its followed_by and its next_follower, or else its own ID.
@@ -118,10 +120,51 @@ struct bulk {
 static void bulk_close(struct bulk *b)
 {
     pager_close(&b->pager);
+    text_free(&b->candidates);
     text_free(&b->ids);
     text_free(&b->followers);
     text_free(&b->next);
     text_free(&b->complete);
+}
+
+static const struct json_value *id_list(const struct text *ids, size_t from, size_t to,
+                                        struct arena *arena)
+{
+    struct json_builder *builder = json_builder_new(arena);
+    struct json_node *list = json_new_array(builder);
+    for (size_t i = from; i < to; i++)
+        json_push(builder, list,
+                  json_new_text(builder, (struct span){ids->p + i * ID_LENGTH, ID_LENGTH}));
+    return json_seal(builder, list);
+}
+
+static bool has_candidates(const struct bulk *b, size_t position)
+{
+    return position * ID_LENGTH < b->candidates.n || !b->has_all_candidates;
+}
+
+// A page of the dry run `request`, from the candidates at *position, which it advances.
+static struct admin_reply next_page(struct bulk *b, const struct json_value *request, long left,
+                                    size_t *position)
+{
+    struct admin *a = &b->pager.admin;
+    if (*position * ID_LENGTH == b->candidates.n) {
+        struct admin_reply found =
+            admin_bulk_candidates(a, b->action, pager_query(&b->pager, request, left));
+        if (found.error != NULL)
+            return found;
+        for (struct json_iter it = json_iter(json_get(found.value, "candidates")); json_next(&it);)
+            text_add_span(&b->candidates, json_text(it.value));
+        b->has_all_candidates = !pager_advance(&b->pager, found.value);
+    }
+    size_t from = *position, n = b->candidates.n / ID_LENGTH;
+    *position = from + SELECTION_PAGE < n ? from + SELECTION_PAGE : n;
+    if (from == n)
+        return (struct admin_reply){0};
+    request = pager_query(&b->pager, request, left);
+    request = value_with(a->arena, request, "cursor", NULL);
+    const struct json_value *among = id_list(&b->candidates, from, *position, a->arena);
+    return admin_bulk(a, a->actor, b->action, value_with(a->arena, request, "among", among));
 }
 
 // Fixes the set of runs before anything changes, so that runs that match later are left alone.
@@ -131,10 +174,10 @@ static struct admin_reply select_runs(struct bulk *b, const struct json_value *p
     if (invocation_flag(b->inv, "dry-run"))
         preview = value_with_true(arena, preview, "preview");
     long matched = 0;
-    bool more = true;
+    size_t position = 0;
+    bool more = has_candidates(b, position);
     while (more && matched < limit) {
-        struct admin_reply page = admin_bulk(&b->pager.admin, b->pager.admin.actor, b->action,
-                                             pager_query(&b->pager, preview, limit - matched));
+        struct admin_reply page = next_page(b, preview, limit - matched, &position);
         if (page.error != NULL)
             return page;
         for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);
@@ -148,7 +191,7 @@ static struct admin_reply select_runs(struct bulk *b, const struct json_value *p
             if (invocation_flag(b->inv, "dry-run"))
                 print_run(b->inv, it.value, matched);
         }
-        more = pager_advance(&b->pager, page.value);
+        more = value_text(page.value, "next_cursor").n > 0 || has_candidates(b, position);
     }
     (void)fflush(stdout);
     if (more)
@@ -184,13 +227,8 @@ static const struct json_value *chunk_request(struct bulk *b, size_t from, size_
 {
     struct arena *arena = b->pager.admin.arena;
     arena_reset(arena);
-    struct json_builder *builder = json_builder_new(arena);
-    struct json_node *ids = json_new_array(builder);
-    for (size_t i = from; i < to; i++)
-        json_push(builder, ids,
-                  json_new_text(builder, (struct span){b->ids.p + i * ID_LENGTH, ID_LENGTH}));
     const struct json_value *filter =
-        value_with(arena, json_get(b->request, "filter"), "run", json_seal(builder, ids));
+        value_with(arena, json_get(b->request, "filter"), "run", id_list(&b->ids, from, to, arena));
     const struct json_value *request =
         value_with(arena, b->request, "also_retried", selected_followers(b, from, to));
     return value_with_integer(arena, value_with(arena, request, "filter", filter), "limit",
@@ -241,13 +279,11 @@ static struct admin_reply report_rolled_back(struct bulk *b, struct admin *a)
         value_with(a->arena, value_with_true(a->arena, b->request, "dry_run"), "filter",
                    value_with_true(a->arena, filter, "rolled_back"));
     long long left_out = 0;
-    for (bool more = true; more;) {
-        struct admin_reply page = admin_bulk(&b->pager.admin, a->actor, BULK_RETRY,
-                                             pager_query(&b->pager, request, LONG_MAX));
+    for (size_t position = 0; has_candidates(b, position);) {
+        struct admin_reply page = next_page(b, request, LONG_MAX, &position);
         if (page.error != NULL)
             return page;
         left_out += field_integer(page.value, "matched");
-        more = pager_advance(&b->pager, page.value);
     }
     if (left_out > 0)
         (void)fprintf(stderr, "%lld left out because of a rollback; --rolled-back selects them\n",

@@ -12,6 +12,13 @@ SLOW_LOOKUP = """
 CREATE OR REPLACE FUNCTION @iface@.admin_lookup(p_query jsonb) RETURNS TABLE (document jsonb)
 LANGUAGE sql AS $$ SELECT '{}'::jsonb FROM pg_sleep(600) $$"""
 
+COUNT_SORTS = """
+CREATE SEQUENCE @schema@.sorts;
+GRANT USAGE ON SEQUENCE @schema@.sorts TO PUBLIC;
+ALTER FUNCTION @schema@.run_candidates RENAME TO counted_candidates;
+CREATE FUNCTION @schema@.run_candidates(jsonb, timestamptz, uuid, integer) RETURNS TABLE (at timestamptz, run_id uuid)
+LANGUAGE sql AS $$ SELECT nextval('@schema@.sorts'); SELECT * FROM @schema@.counted_candidates($1, $2, $3, $4) $$;
+GRANT EXECUTE ON FUNCTION @schema@.run_candidates TO PUBLIC"""
 
 
 def fail_runs(site, count):
@@ -51,6 +58,17 @@ def test_a_bulk_cancel_shares_transactions(new_site, tmp_path):
         site.db.sql("UPDATE @schema@.control SET max_batch = 5")
         site.cli("bulk", "cancel", "--all", "--reason", "r")
         assert site.db.one(transactions) == 13, "a batch that is refused is sent run by run"
+
+
+def test_a_bulk_action_sorts_its_matches_once(new_site, tmp_path):
+    with new_site(tmp_path) as site:
+        site.config = site.write_config("")
+        for first in range(0, 2100, 700):
+            site.db.submit(*({"task": f"t{n}"} for n in range(first, first + 700)))
+        site.db.sql(COUNT_SORTS)
+        lines = site.cli("bulk", "cancel", "--all", "--dry-run", "--json").splitlines()
+        assert sorted(json.loads(line)["task_id"] for line in lines) == sorted(f"t{n}" for n in range(2100))
+        assert site.db.one("SELECT last_value FROM @schema@.sorts") == 1
 
 
 def test_a_timeout_is_reported_as_one_and_ends_the_statement(new_site, tmp_path):

@@ -90,3 +90,28 @@ def test_no_statement_is_planned_again_for_each_run(db):
     many = count_plans(10) - few
     assert few > 0
     assert many <= few + 4, "fewer than one more plan for each further run"
+
+
+def selected_among_candidates(db, action):
+    """As the command selects them."""
+    tasks, query = [], {"candidates": 250}
+    while query.get("cursor", True):
+        found = page(db, action, dry_run=True, **query)
+        for first in range(0, len(found["candidates"]), 50):
+            among = found["candidates"][first : first + 50]
+            tasks += [item["task_id"] for item in page(db, action, dry_run=True, limit=50, among=among)["items"]]
+        query["cursor"] = found["next_cursor"]
+    return tasks
+
+
+@pytest.mark.cost
+@pytest.mark.parametrize("action", STATUS)
+def test_a_page_among_candidates_does_not_read_the_other_matches(db, action):
+    declare(db)
+    costs = []
+    for count in 20, 380:
+        add(db, action, f"{count}-", count, {})
+        among = page(db, action, candidates=10)["candidates"]
+        costs.append(buffers(db, lambda among=among: page(db, action, among=among)))
+    assert costs[1] < 1.6 * costs[0], costs  # the indexes gain a level
+    assert selected_among_candidates(db, action) == selected(db, action)

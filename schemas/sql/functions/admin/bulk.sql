@@ -48,7 +48,8 @@ BEGIN
 END $$;
 
 -- retry_candidates: as run_candidates() for failed or cancelled runs, but in the order of their first submission.
--- No index has that order, so each call sorts all such runs. Those of other handlers and tenants are left out here, or
+-- No index has that order, so each call sorts all such runs; see bulk_candidates().
+-- Those of other handlers and tenants are left out here, or
 -- admin_runs would sort them again for each slice that it discards.
 CREATE OR REPLACE FUNCTION @schema@.retry_candidates(p_query jsonb, p_at timestamptz, p_id uuid, p_limit integer)
 RETURNS TABLE (at timestamptz, run_id uuid)

@@ -93,6 +93,23 @@ BEGIN
     END IF;
 END $$;
 
+-- bulk_candidates: the response of admin_runs() to {candidates: N}.
+CREATE OR REPLACE FUNCTION @schema@.bulk_candidates(p_query jsonb, p_at timestamptz, p_id uuid) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_limit integer := p_query ->> 'candidates';
+    v_times timestamptz[];
+    v_ids   uuid[];
+BEGIN
+    IF (v_limit BETWEEN 1 AND 100000) IS NOT TRUE THEN
+        RAISE EXCEPTION 'candidates must be between 1 and 100000' USING ERRCODE = '22023';
+    END IF;
+    SELECT array_agg(x.at), array_agg(x.run_id) INTO v_times, v_ids
+    FROM @schema@.run_candidates(p_query, p_at, p_id, v_limit) x;
+    RETURN jsonb_build_object('candidates', coalesce(v_ids, '{}'),
+                              'next_cursor', @schema@.page_cursor(v_times[v_limit], v_ids[v_limit]::text));
+END $$;
+
 -- listed_rollback: in_progress or ended if the run has a rollback; recovered if it succeeded after one, so that its result stands;
 -- child if only a child that failed or was cancelled has one, which a retry of the run would repeat; otherwise NULL.
 CREATE OR REPLACE FUNCTION @schema@.listed_rollback(p_run_id uuid, p_status text) RETURNS text
@@ -121,6 +138,8 @@ END $$;
 -- bulk retry unless it is given). With "failures", each item also has
 -- its cursor and its failure as JSON text. A call examines a bounded number of runs, so a short page can have a
 -- next one. "rollback_counts" adds rollback_counts() to the runs whose rollback has ended.
+-- Each page of a bulk action would sort all candidates. {candidates: N} instead returns {candidates, next_cursor}, with
+-- the IDs of up to N <= 100,000 of them. A page with {among: [IDs]} then examines only those, in that order.
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_runs(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -145,6 +164,7 @@ DECLARE
     v_search text := lower(p_query ->> 'search');
     v_labels text[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'label'));
     v_undone boolean := coalesce((p_query ->> 'rolled_back')::boolean, CASE WHEN p_query ->> 'bulk' = 'retry' THEN false END);
+    v_among  uuid[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'among')::uuid);
     v_found  uuid[] := '{}';
     v_times  timestamptz[] := '{}';
     v_slice  integer;
@@ -157,9 +177,20 @@ BEGIN
     IF p_query ? 'key' AND NOT v_values THEN
         RAISE EXCEPTION 'a viewer cannot filter by key, because keys are part of the input' USING ERRCODE = '22023';
     END IF;
-    FOREACH v_slice IN ARRAY ARRAY[2 * v_page.size, 2000, 20000] LOOP
-        SELECT array_agg(x.at) AS times, array_agg(x.run_id) AS ids INTO c
-          FROM @schema@.run_candidates(p_query, v_page.at, v_page.uuid, v_slice) x;
+    IF p_query ? 'candidates' THEN
+        RETURN QUERY SELECT @schema@.bulk_candidates(p_query, v_page.at, v_page.uuid);
+        RETURN;
+    ELSIF cardinality(v_among) > 1000 THEN
+        RAISE EXCEPTION 'among must have at most 1000 IDs' USING ERRCODE = '22023';
+    END IF;
+    p_query := p_query - 'among';
+    FOREACH v_slice IN ARRAY CASE v_among WHEN '{}' THEN ARRAY[2 * v_page.size, 2000, 20000] ELSE '{2000}' END LOOP
+        IF v_among = '{}' THEN
+            SELECT array_agg(x.at) AS times, array_agg(x.run_id) AS ids INTO c
+              FROM @schema@.run_candidates(p_query, v_page.at, v_page.uuid, v_slice) x;
+        ELSE -- a cursor then shows only that there are more
+            SELECT array_fill(timestamptz 'epoch', ARRAY[cardinality(v_among)]) AS times, v_among AS ids INTO c;
+        END IF;
         v_newest := coalesce(v_newest, c.ids[1]);
         FOR m IN
             SELECT u.id, u.at FROM unnest(c.ids, c.times) WITH ORDINALITY u (id, at, n),
