@@ -168,6 +168,7 @@ void admin_close(struct admin *a)
 {
     session_db_drop(&a->db);
     fence_close(a->lane);
+    broker_producer_close(a->producer);
     broker_close(a->broker);
     arena_free(a->arena);
 }

@@ -50,7 +50,8 @@ struct admin {
     struct db *db;
     struct fence *lane;
     struct broker *broker;
-    int64_t lag, lag_expires_us; // cached by admin_status()
+    struct broker_producer *producer; // kept between submissions, because its start is slow
+    int64_t lag, lag_expires_us;      // cached by admin_status()
     struct admin_audit audit;
     struct recent_letters { // cached by admin_recent_letters()
         int64_t count, first_ms, expires_us;

@@ -20,7 +20,6 @@ struct receipt {
 };
 
 struct submission {
-    struct broker_producer *producer;
     const char *topic;
     const char *dedup; // --dedup, or NULL
     bool ordered;
@@ -119,16 +118,16 @@ bool admin_submit(struct submission *s, struct span record)
     receipt->submission = s;
     struct broker_error error;
     enum broker_result result;
-    while ((result = broker_produce(s->producer, &message, delivered, receipt, &error)) ==
+    while ((result = broker_produce(s->admin->producer, &message, delivered, receipt, &error)) ==
            BROKER_RETRY)
-        broker_producer_poll(s->producer, POLL_MS);
+        broker_producer_poll(s->admin->producer, POLL_MS);
     if (result != BROKER_OK) {
         admin_fail(s->admin, OUTCOME_KAFKA_ERROR, "holdfast topics check", "record %zu: %s",
                    s->sent + 1, error.text);
         return false;
     }
     if (++s->sent % 1000 == 0) // frees the records that Kafka has acknowledged
-        broker_producer_poll(s->producer, 0);
+        broker_producer_poll(s->admin->producer, 0);
     return true;
 }
 
@@ -143,7 +142,7 @@ struct submission *admin_submit_begin(struct admin *a, const char *dedup)
     struct broker_error error;
     char cluster[128];
     if (broker_cluster_id(a->broker, 10000, cluster, sizeof cluster, &error) == BROKER_OK &&
-        broker_producer_open(a->broker, &s->producer, &error) == BROKER_OK)
+        (a->producer != NULL || broker_producer_open(a->broker, &a->producer, &error) == BROKER_OK))
         return s;
     admin_fail(a, OUTCOME_KAFKA_ERROR, "check kafka.bootstrap.servers: holdfast doctor",
                "Kafka: %s", error.text);
@@ -162,9 +161,16 @@ bool admin_submit_order_unknown(const struct submission *s)
 
 struct admin_reply admin_submit_end(struct submission *s)
 {
-    if (broker_flush(s->producer, FLUSH_MS) != BROKER_OK)
+    struct admin *a = s->admin;
+    bool flushed = broker_flush(a->producer, FLUSH_MS) == BROKER_OK;
+    if (!flushed)
         snprintf(s->refused, sizeof s->refused, "no response within %d s", FLUSH_MS / 1000);
-    broker_producer_close(s->producer);
+    // Closing ends the pending deliveries, which point into `s`. A producer also remembers that a
+    // topic was missing or denied, so only one that has delivered everything is kept.
+    if (!flushed || s->sent == 0 || s->accepted != s->sent) {
+        broker_producer_close(a->producer);
+        a->producer = NULL;
+    }
     struct json_builder *b = json_builder_new(s->admin->arena);
     struct json_node *o = json_new_object(b);
     json_put_integer(b, o, "sent", (int64_t)s->sent);
