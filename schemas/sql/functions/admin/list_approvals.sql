@@ -1,3 +1,15 @@
+-- listed_approval: a waiting call's earlier effects and budget, and with p_requests its request. A function of its own,
+-- because admin_approvals() would plan these statements again for each call. Internal.
+CREATE OR REPLACE FUNCTION @schema@.listed_approval(p_operation_id text, p_requests boolean) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE @plan_by_key@ AS $$
+BEGIN
+    RETURN jsonb_build_object(
+               'request', (SELECT o.request_body::text FROM @schema@.tool_operations o
+                            WHERE o.operation_id = p_operation_id AND p_requests),
+               'earlier_effects', @schema@.held_for(p_operation_id, p_requests))
+           || @schema@.budget_facts(p_operation_id);
+END $$;
+
 -- admin_approvals(p_query) → document                                   interface; worker, operator, viewer
 --
 -- One page of pending approvals, oldest first. Filters: tenant, tool, key (a value of the tool's key_by), and task,
@@ -22,8 +34,7 @@ DECLARE
     v_tasks    text[];
     v_items    jsonb[] := '{}';
     v_bytes    bigint := 0;
-    v_request  text;
-    v_earlier  jsonb;
+    v_details  jsonb;
     v_cursor   text;
     v_more     boolean := false;
     x          record;
@@ -49,11 +60,9 @@ BEGIN
     LOOP
         v_more := cardinality(v_items) = v_page.size OR v_bytes > 4000000;
         EXIT WHEN v_more;
-        v_request := (SELECT o.request_body::text FROM @schema@.tool_operations o WHERE o.operation_id = x.operation_id AND v_requests);
-        v_earlier := @schema@.held_for(x.operation_id, v_requests);
-        v_bytes := v_bytes + coalesce(octet_length(v_request), 0) + coalesce(pg_column_size(v_earlier), 0);
-        v_items := v_items || (to_jsonb(x) || jsonb_build_object('request', v_request, 'earlier_effects', v_earlier)
-                               || @schema@.budget_facts(x.operation_id));
+        v_details := @schema@.listed_approval(x.operation_id, v_requests);
+        v_bytes := v_bytes + pg_column_size(v_details);
+        v_items := v_items || (to_jsonb(x) || v_details);
         v_cursor := @schema@.page_cursor(x.requested_at, x.operation_id);
     END LOOP;
     RETURN QUERY SELECT jsonb_build_object('items', v_items, 'next_cursor', CASE WHEN v_more THEN v_cursor END);

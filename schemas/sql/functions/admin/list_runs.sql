@@ -129,6 +129,41 @@ BEGIN
                      THEN @schema@.listed_rollback(@schema@.last_of_chain(r.first_run_id), r.status) IS NOT NULL END LIMIT 1));
 END $$;
 
+-- run_items: the items of admin_runs() for runs at the positions p_times. Unlike the search, it has one plan for every
+-- filter, and making that plan takes longer than reading a few runs. Internal.
+CREATE OR REPLACE FUNCTION @schema@.run_items(p_query jsonb, p_run_ids uuid[], p_times timestamptz[], p_values boolean)
+RETURNS jsonb LANGUAGE plpgsql VOLATILE @plan_by_key@ AS $$
+DECLARE
+    v_busy    jsonb := @schema@.executing_by_run(p_run_ids, false);
+    v_retries boolean := p_query ->> 'bulk' = 'retry';
+BEGIN
+    RETURN (
+        SELECT coalesce(jsonb_agg(to_jsonb(x)
+                   || jsonb_strip_nulls(jsonb_build_object(
+                          'executing', v_busy -> u.id::text,
+                          'rollback_counts', CASE WHEN p_query ? 'rollback_counts' AND x.rollback = 'ended'
+                                                  THEN @schema@.rollback_counts(u.id) END,
+                          'followed_by', CASE WHEN v_retries THEN @schema@.last_attempted(u.id) END,
+                          'next_follower', CASE WHEN v_retries THEN @schema@.last_attempted(u.id, p_first => true) END))
+                   || CASE WHEN p_query ? 'failures' THEN jsonb_build_object(
+                          'cursor', @schema@.page_cursor(p_times[u.n], u.id::text),
+                          'failure', CASE WHEN p_values AND (x.status = 'failed' OR x.failing IS NOT NULL
+                                                             OR (x.status = 'running' AND x.failures > 0))
+                                          THEN @schema@.listed_failure(u.id) END)
+                      ELSE '{}' END ORDER BY u.n), '[]')
+          FROM unnest(p_run_ids) WITH ORDINALITY u (id, n),
+               LATERAL (SELECT v.run_id, v.tenant_id, v.task_id, v.handler, v.status, v.condition, v.is_last,
+                               v.priority, v.failures, v.epoch, @schema@.pod_of(v.owner) AS owner, v.created_at,
+                               CASE WHEN v.condition = 'ended' THEN v.updated_at END AS ended_at,
+                               @schema@.listed_rollback(v.run_id, v.status) AS rollback,
+                               CASE WHEN v.status IN ('failed', 'cancelled')
+                                    THEN @schema@.stop_state(v.run_id) END AS stop,
+                               CASE WHEN v.status = 'running' THEN @schema@.failing_state(v.run_id) END AS failing,
+                               (SELECT r.continued_as FROM @schema@.agent_runs r WHERE r.run_id = u.id) AS continued_as,
+                               (SELECT d.labels FROM @schema@.run_data d WHERE d.run_id = u.id) AS labels
+                          FROM @schema@.runs_view v WHERE v.run_id = u.id OFFSET 0) x);
+END $$;
+
 -- admin_runs(p_query) → document                                        interface; worker, operator, viewer
 --
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, build, tenant, task, search, label
@@ -236,30 +271,8 @@ BEGIN
         v_next := @schema@.page_cursor(v_page.at, v_page.uuid::text);
         EXIT WHEN v_next IS NULL;
     END LOOP;
-    v_busy := @schema@.executing_by_run(v_found, false);
-    SELECT jsonb_build_object('next_cursor', v_next, 'items', coalesce(jsonb_agg(to_jsonb(x)
-               || jsonb_strip_nulls(jsonb_build_object('executing', v_busy -> u.id::text))
-               || CASE WHEN p_query ? 'rollback_counts' AND x.rollback = 'ended'
-                       THEN jsonb_strip_nulls(jsonb_build_object('rollback_counts', @schema@.rollback_counts(u.id)))
-                       ELSE '{}' END
-               || CASE WHEN p_query ? 'failures'
-               THEN jsonb_build_object('cursor', @schema@.page_cursor(v_times[u.n], u.id::text), 'failure',
-                        CASE WHEN v_values AND (x.status = 'failed' OR x.failing IS NOT NULL OR (x.status = 'running' AND x.failures > 0))
-                             THEN @schema@.listed_failure(u.id) END)
-               ELSE '{}' END || CASE WHEN p_query ->> 'bulk' = 'retry'
-               THEN jsonb_strip_nulls(jsonb_build_object('followed_by', @schema@.last_attempted(u.id),
-                                                         'next_follower', @schema@.last_attempted(u.id, p_first => true)))
-               ELSE '{}' END ORDER BY u.n), '[]'))
-      INTO document FROM unnest(v_found[:v_page.size]) WITH ORDINALITY u (id, n),
-           LATERAL (SELECT v.run_id, v.tenant_id, v.task_id, v.handler, v.status, v.condition, v.is_last, v.priority, v.failures,
-                           v.epoch, @schema@.pod_of(v.owner) AS owner, v.created_at,
-                           CASE WHEN v.condition = 'ended' THEN v.updated_at END AS ended_at,
-                           @schema@.listed_rollback(v.run_id, v.status) AS rollback,
-                           CASE WHEN v.status IN ('failed', 'cancelled') THEN @schema@.stop_state(v.run_id) END AS stop,
-                           CASE WHEN v.status = 'running' THEN @schema@.failing_state(v.run_id) END AS failing,
-                           (SELECT r.continued_as FROM @schema@.agent_runs r WHERE r.run_id = u.id) AS continued_as,
-                           (SELECT d.labels FROM @schema@.run_data d WHERE d.run_id = u.id) AS labels
-                      FROM @schema@.runs_view v WHERE v.run_id = u.id OFFSET 0) x;
+    document := jsonb_build_object('next_cursor', v_next,
+                                   'items', @schema@.run_items(p_query, v_found[:v_page.size], v_times, v_values));
     -- Clients take a task's newest run for its result, so start over if that run has continued since it was chosen.
     IF document #>> '{items,0,continued_as}' IS NOT NULL AND v_found[1] = v_newest AND p_query ->> 'task' IS NOT NULL
        AND coalesce(p_query ->> 'cursor', p_query ->> 'run', v_search) IS NULL AND NOT v_oldest THEN

@@ -2,7 +2,7 @@
 
 -- chain_failed: whether the last retry of this run, or else the run itself, has failed or was cancelled. Internal.
 CREATE OR REPLACE FUNCTION @schema@.chain_failed(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql STABLE @plan_once@ AS $$
 DECLARE
     v_last uuid := @schema@.last_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id));
 BEGIN
@@ -11,7 +11,7 @@ END $$;
 
 -- signal_item: a signal without its payload. It takes the row's address, because passing the row would read the payload. Internal.
 CREATE OR REPLACE FUNCTION @schema@.signal_item(p_row tid) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
     RETURN jsonb_build_object('signal_id', s.signal_id, 'name', s.name, 'at', s.created_at, 'run_id', s.run_id,
         'state', CASE WHEN s.consumed_by IS NULL THEN 'waiting' WHEN s.set_aside IS NULL THEN 'consumed' ELSE 'set_aside' END,

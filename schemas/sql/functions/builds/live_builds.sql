@@ -55,7 +55,7 @@ END $$;
 
 -- run_build: the build that held a run at a time, or last before it, leaving out the builds p_except.
 CREATE OR REPLACE FUNCTION @schema@.run_build(p_run uuid, p_at timestamptz, p_except text[]) RETURNS text
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
     RETURN (SELECT b.build
               FROM @schema@.agent_runs r,

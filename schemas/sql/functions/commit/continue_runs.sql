@@ -41,7 +41,8 @@ DECLARE
     v_runs    uuid[];
 BEGIN
     IF @schema@.is_later_link(v_earlier) THEN
-        v_runs := ARRAY(SELECT x.run_id FROM @schema@.run_data x WHERE x.run_id = ANY (ARRAY(SELECT @schema@.chain_of(v_earlier)))
+        v_runs := ARRAY(SELECT x.run_id FROM @schema@.run_data x
+                        WHERE x.run_id = ANY (ARRAY(SELECT * FROM @schema@.chain_of(v_earlier)))
                         FOR NO KEY UPDATE SKIP LOCKED);
         UPDATE @schema@.run_data d SET input = '{"$dropped": true}' WHERE d.run_id = ANY (v_runs);
         PERFORM @schema@.release_input_parts(v_runs);
@@ -100,7 +101,7 @@ BEGIN
         UPDATE @schema@.keyed_runs k SET run_id = v_next WHERE k.run_id = r.run_id;
         -- An operation that has, or is about to get, the result of an earlier run of this link stays with that run.
         UPDATE @schema@.child_runs c SET run_id = v_next
-        WHERE c.run_id = ANY (ARRAY(SELECT @schema@.chain_of(r.first_run_id)))
+        WHERE c.run_id = ANY (ARRAY(SELECT * FROM @schema@.chain_of(r.first_run_id)))
           AND (c.run_id = r.run_id
                OR (SELECT o.status = 'failed_final' FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id));
     END LOOP;

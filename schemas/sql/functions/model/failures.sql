@@ -122,8 +122,9 @@ CREATE OR REPLACE FUNCTION @schema@.listed_failure(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     v_failure jsonb := coalesce(
-        (SELECT jsonb_build_object('reason', 'replay_diverged', 'step', w.step, 'detail', w.detail) FROM @schema@.build_waits w
-          WHERE w.subject = p_run_id::text AND @schema@.failing_state(p_run_id) IS NOT NULL),
+        (SELECT CASE WHEN @schema@.failing_state(p_run_id) IS NOT NULL -- in WHERE, it would come before the lookup
+                     THEN jsonb_build_object('reason', 'replay_diverged', 'step', w.step, 'detail', w.detail) END
+           FROM @schema@.build_waits w WHERE w.subject = p_run_id::text),
         (SELECT d.failure FROM @schema@.run_data d WHERE d.run_id = p_run_id));
 BEGIN
     IF octet_length(v_failure::text) > 65536 THEN

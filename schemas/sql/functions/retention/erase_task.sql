@@ -1,6 +1,9 @@
 -- task_family: a task and the child tasks, failure hooks and batches below it, sorted. They share their parent's tenant. Internal.
 CREATE OR REPLACE FUNCTION @schema@.task_family(p_tenant text, p_task text) RETURNS text[]
-LANGUAGE sql STABLE AS $$
+LANGUAGE plpgsql STABLE @plan_by_key@ AS $$
+DECLARE
+    v_tasks text[];
+BEGIN
     WITH RECURSIVE family(task_id) AS (
         SELECT k.task_id FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant AND k.task_id = p_task
         UNION
@@ -17,8 +20,9 @@ LANGUAGE sql STABLE AS $$
                              UNION ALL
                              SELECT x.active_run_id FROM @schema@.agent_tasks x
                              WHERE x.tenant_id = p_tenant AND x.task_id = @schema@.hook_task_id(r.run_id) OFFSET 0) c)
-    SELECT array_agg(f.task_id ORDER BY f.task_id) FROM family f
-$$;
+    SELECT array_agg(f.task_id ORDER BY f.task_id) INTO v_tasks FROM family f;
+    RETURN v_tasks;
+END $$;
 
 -- erase_runs: overwrites the payloads of locked runs, except an output that is an entity's state. Internal.
 CREATE OR REPLACE FUNCTION @schema@.erase_runs(p_runs uuid[]) RETURNS void

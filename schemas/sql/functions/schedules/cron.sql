@@ -119,17 +119,17 @@ RETURNS timestamptz LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_latest timestamptz := p_first;
     v_limit  timestamptz := p_until;
-    v_middle timestamptz;
+    v_middle timestamptz := p_first; -- usually no firing was missed, which the first round then proves
     v_next   timestamptz;
 BEGIN
     WHILE v_limit - v_latest >= interval '1 second' LOOP
-        v_middle := v_latest + make_interval(secs => extract(epoch FROM v_limit - v_latest) / 2);
         v_next := @schema@.cron_next(p_cron, p_zone, v_middle);
         IF v_next <= v_limit THEN
             v_latest := v_next;
         ELSE
             v_limit := v_middle;
         END IF;
+        v_middle := v_latest + make_interval(secs => extract(epoch FROM v_limit - v_latest) / 2);
     END LOOP;
     RETURN v_latest;
 END $$;

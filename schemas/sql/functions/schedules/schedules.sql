@@ -32,9 +32,11 @@ RETURN 'schedule:' || p_name || to_char(p_at AT TIME ZONE 'UTC', ':YYYYMMDD"T"HH
 -- firing_is_active: whether a schedule's run, or its retry or continuation, has not ended or has undos to send. Internal.
 CREATE OR REPLACE FUNCTION @schema@.firing_is_active(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_link uuid := @schema@.last_link(p_run_id);
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.agent_runs r
-                   WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(@schema@.last_link(p_run_id))))
+                   WHERE r.run_id = ANY (ARRAY(SELECT * FROM @schema@.chain_of(v_link)))
                      AND (r.status IN ('pending', 'running') OR @schema@.may_send_undos(r.run_id)));
 END $$;
 
