@@ -5,12 +5,15 @@
 import contextlib
 import itertools
 import json
+import random
 import resource
+import subprocess
 import sys
+import tempfile
 import time
 import urllib.request
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +33,8 @@ import holdfast
 
 TOKEN = "token-of-the-benchmark"
 TIMEOUT_S = 60
+APPS = effects.ROOT / "bench/sdk"
+TYPESCRIPT = effects.ROOT / "sdk/typescript/dist/index.js"
 Figures = dict[str, float]
 
 
@@ -41,8 +46,19 @@ class Site:
     db: psycopg.Connection[Any]
     groups: dict[str, list[int]]
     api: str
+    admin: str
     producer: Producer
-    numbers: Iterator[int]
+    cleanup: contextlib.ExitStack
+    numbers: Iterator[int] = field(default_factory=itertools.count)
+    drivers: dict[str, subprocess.Popen[str]] = field(default_factory=dict)
+
+    def client_driver(self, language: str) -> subprocess.Popen[str]:
+        """Starts the client of another SDK on first use. It keeps running, so only the warm-up pays for its start."""
+        if language not in self.drivers:
+            addresses = self.deployment.bootstrap, self.deployment.prefix, self.api, TOKEN
+            self.drivers[language] = self.cleanup.enter_context(systems.process(*client(language), *addresses))
+            self.groups["client"].append(self.drivers[language].pid)
+        return self.drivers[language]
 
     def trial(self, size: int) -> Trial:
         return Trial(self, f"t{next(self.numbers)}-", size)
@@ -53,9 +69,11 @@ class Site:
 
     def totals(self) -> Figures:
         cpu = usage.cpu_seconds(self.groups | {"own": [self.db.info.backend_pid]})
-        clients = sum(sum(resource.getrusage(who)[:2]) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
-        return {
-            "cpu_ms": 1000 * (sum(cpu[name] for name in self.groups) - cpu["own"] + clients),
+        cpu["postgres"] -= cpu.pop("own")
+        cpu["client"] += sum(sum(resource.getrusage(of)[:2]) for of in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
+        return {f"{name}_ms": 1000 * seconds for name, seconds in cpu.items()} | {
+            "cpu_ms": 1000 * sum(cpu.values()),
+            "statements": self.number("SELECT coalesce(sum(calls), 0) FROM pg_stat_statements"),
             "buffers": self.number(
                 "SELECT coalesce(sum(shared_blks_hit + shared_blks_read), 0) FROM pg_stat_statements"
             ),
@@ -68,6 +86,7 @@ class Site:
         Path(f"/proc/{pod}/clear_refs").write_text("5")  # resets the peak
         before = self.totals()
         action()
+        time.sleep(0.02)  # a backend's CPU time is not visible while it exits
         used = {key: (total - before[key]) / units for key, total in self.totals().items()}
         return used | {"peak_mb": usage.status(pod, "VmHWM") / 1000}
 
@@ -98,21 +117,31 @@ class Trial:
         if self.site.producer.flush(TIMEOUT_S):
             raise RuntimeError("Kafka has not acknowledged the records")
 
-    def await_runs(self, count: int, condition: str = "status = 'succeeded'") -> None:
+    def await_runs(self, count: int, condition: str = "status = 'succeeded'", every: float = 0.05) -> None:
         query = f"""SELECT count(*) FROM holdfast.agent_runs
                     WHERE tenant_id = 'default' AND task_id BETWEEN %s AND %s AND {condition}"""
+        self.await_count(count, query, self.name, self.name + "99999999", every=every)
+
+    def await_count(self, count: int, query: str, *parameters: object, every: float = 0.05) -> None:
         deadline = time.monotonic() + TIMEOUT_S
-        while (found := self.site.number(query, self.name, self.name + "99999999")) < count:
+        while (found := self.site.number(query, *parameters)) < count:
             if time.monotonic() > deadline:
-                raise RuntimeError(f"only {found:.0f} of {count} runs have {condition}")
-            time.sleep(0.05)
+                raise RuntimeError(f"counted {found:.0f} instead of {count}: {' '.join(query.split())}")
+            time.sleep(every)
 
-    def command(self, *words: str, stdin: str = "") -> str:
-        return execute(self.site.deployment.argv(*words), input=stdin).stdout
+    def command(self, *words: str, stdin: str = "", accepted: tuple[int, ...] = (0,)) -> str:
+        """Returns both output streams."""
+        done = execute(self.site.deployment.argv(*words), None, input=stdin)
+        if done.returncode not in accepted:
+            raise RuntimeError(f"holdfast {words[0]} exited with status {done.returncode}: {done.stderr[-500:]}")
+        return done.stdout + done.stderr
 
-    def request(self, path: str, body: object = None) -> Any:
+    def text(self, length: int) -> str:
+        return random.Random(self.name).randbytes(length // 2).hex()
+
+    def request(self, path: str, body: object = None, **headers: str) -> Any:
         data = None if body is None else json.dumps(body).encode()
-        headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}
+        headers |= {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}
         request = urllib.request.Request(f"{self.site.api}/api/v1/{path}", data, headers)
         with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
             return json.load(response)
@@ -124,41 +153,75 @@ class Trial:
         )
 
 
-def handlers(language: str, prefix: str) -> dict[str, str]:
-    if language == "c":
-        return effects.plugin_settings()
+def client(language: str) -> list[str | Path]:
+    """Builds the driver of an SDK's client, and returns its command."""
     if language == "typescript":
         effects.build_typescript()
-        sdk = effects.ROOT / "sdk/typescript/dist/index.js"
-        return {"worker.app.command": f"exec node {effects.ROOT}/bench/sdk/effects_app.mjs {sdk}"}
-    if language == "features":
-        source = {"topic": f"{prefix}orders", "handler": "empty", "task_id": "/task_id"}
-        return {
-            "worker.app.command": effects.python_worker().replace("effects_app", "breadth_app"),
-            "source.orders.start_time": "1970-01-01T00:00:00Z",
-        } | {f"source.orders.{option}": value for option, value in source.items()}
-    return {"worker.app.command": effects.WORKERS["holdfast" if language == "python" else language]()}
+        return ["node", APPS / "breadth_client.mjs", TYPESCRIPT]
+    if language == "go":
+        return [effects.build_go("./client", "breadth_client_go")]
+    return effects.build_java("BreadthClient")
+
+
+def remote_tools(cleanup: contextlib.ExitStack) -> dict[str, str]:
+    """Starts the HTTPS service of breadth_remote.py. Returns the settings of the tools `https` and `job`."""
+    folder = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-bench-"))
+    server = cleanup.enter_context(systems.process(sys.executable, systems.DRIVERS / "breadth_remote.py", folder))
+    assert server.stdout
+    url = f"https://{servers.HOST}:{int(server.stdout.readline())}"
+    common = {"allow_private": "true", "ca_file": f"{folder}/trusted.pem"}
+    job = {"url": f"{url}/jobs", "capability": "query", "poll_header": "Location", "state_succeeded": "found"}
+    job |= {"query_url": f"{url}/jobs?key={{operation_id}}"}
+    tools = {"https": common | {"url": f"{url}/", "result_headers": "Location"}, "job": common | job}
+    return {f"tool.{name}.{option}": value for name, options in tools.items() for option, value in options.items()}
+
+
+def handlers(app: str, prefix: str, cleanup: contextlib.ExitStack) -> dict[str, str]:
+    """The settings of an application: "features" and "history" have breadth_app.py, and a language has effects_app."""
+    if app == "c":
+        return effects.plugin_settings()
+    if app == "typescript":
+        effects.build_typescript()
+        return {"worker.app.command": f"exec node {APPS}/effects_app.mjs {TYPESCRIPT}"}
+    if app == "agents":
+        return {"worker.app.command": effects.python_worker().replace("effects_app", "breadth_agents")}
+    if app not in ("features", "history"):
+        return {"worker.app.command": effects.WORKERS["holdfast" if app == "python" else app]()}
+    return remote_tools(cleanup) | {
+        "worker.app.command": f"TOPIC={prefix}receipts {effects.python_worker().replace('effects_app', 'breadth_app')}",
+        "publish.topics": f"{prefix}receipts",
+        "source.orders.topic": f"{prefix}orders",
+        "source.orders.handler": "empty",
+        "source.orders.task_id": "/task_id",
+        "source.orders.start_time": "1970-01-01T00:00:00Z",
+        "source.payments.topic": f"{prefix}payments",
+        "source.payments.action": "event",
+        "source.payments.event": "paid",
+        "source.payments.event_key": "/task_id",
+    }
 
 
 @contextlib.contextmanager
-def installation(stack: Any, language: str, options: dict[str, str]) -> Iterator[Site]:
-    """One pod, and one `holdfast serve`. The language "features" is Python with the tasks of breadth_app.py."""
-    with systems.database(stack) as db, effects.http_tool() as tool:
+def installation(stack: Any, app: str, options: dict[str, str]) -> Iterator[Site]:
+    """One pod, and one `holdfast serve`."""
+    with systems.database(stack) as db, effects.http_tool() as tool, contextlib.ExitStack() as cleanup:
         db.execute("CREATE EXTENSION pg_stat_statements; SET pg_stat_statements.track = none")
-        address = f"{servers.HOST}:{servers.free_port()}"
-        settings = {"redis.url": stack.redis.url, "log.level": "error", "admin.listen": f"{servers.HOST}:0"}
-        settings |= {"api.listen": address, "api.operator_tokens": f"bench:{TOKEN}"} | tool | options
+        api, admin = (f"{servers.HOST}:{servers.free_port()}" for _ in range(2))
+        settings = {"redis.url": stack.redis.url, "log.level": "error", "admin.listen": admin}
+        settings |= {"api.listen": api, "api.operator_tokens": f"bench:{TOKEN}"} | tool | options
         deployment = Deployment(harness.HOLDFAST, stack.pg.url(db.info.dbname), stack.kafka.bootstrap, settings)
-        deployment.install()
-        producer = Producer({"bootstrap.servers": stack.kafka.bootstrap, "partitioner": "murmur2_random"})
-        admin = AdminClient({"bootstrap.servers": stack.kafka.bootstrap})
-        [created] = admin.create_topics([NewTopic(deployment.topic("orders"), 4, 1)]).values()
-        created.result(TIMEOUT_S)
-        pod_command = deployment.argv("run", settings=handlers(language, deployment.prefix))
-        with systems.process(*pod_command) as pod, systems.process(*deployment.argv("serve")) as api:
-            groups = {"PostgreSQL": [stack.pg.process.pid], "pod": [pod.pid], "API": [api.pid]}
-            site = Site(deployment, db, groups, f"http://{address}", producer, itertools.count())
-            registered = "SELECT count(*) FROM holdfast.registry WHERE kind = 'handler' AND name <> 'plan'"
-            servers.wait_until(lambda: site.number(registered), TIMEOUT_S, "the pod registers its handlers")
-            with producer:
-                yield site
+        kafka = {"bootstrap.servers": stack.kafka.bootstrap}
+        topics = [NewTopic(deployment.topic(name), 4, 1) for name in ("orders", "payments", "receipts")]
+        creator = AdminClient(kafka)
+        for created in creator.create_topics(topics).values():
+            created.result(TIMEOUT_S)
+        pod_settings = handlers(app, deployment.prefix, cleanup)
+        deployment.install(pod_settings)
+        pod = cleanup.enter_context(systems.process(*deployment.argv("run", settings=pod_settings)))
+        server = cleanup.enter_context(systems.process(*deployment.argv("serve")))
+        producer = cleanup.enter_context(Producer(kafka | {"partitioner": "murmur2_random"}))
+        groups = {"postgres": [stack.pg.process.pid], "pod": [pod.pid], "api": [server.pid], "client": []}
+        site = Site(deployment, db, groups, f"http://{api}", f"http://{admin}", producer, cleanup)
+        registered = "SELECT count(*) FROM holdfast.registry WHERE kind = 'handler' AND name <> 'plan'"
+        servers.wait_until(lambda: site.number(registered), TIMEOUT_S, "the pod registers its handlers")
+        yield site

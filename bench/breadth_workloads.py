@@ -1,174 +1,64 @@
 """The table of `bench/run breadth`."""
 
 import functools
-import json
-from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any
 
+import breadth_actions as do
 import effects
-import psycopg
-from breadth_site import TIMEOUT_S, Trial
-
-Action = Callable[[Trial], object]
-ENDED = "status NOT IN ('pending', 'running')"
+from breadth_actions import ENDED, PAGE_LOADS, Action, backlog, long_run
 
 
 @dataclass(frozen=True)
 class Workload:
-    """`like` names the cheapest comparable workload, and `reason` says why this one must cost much more."""
+    """`like` names the cheapest comparable workload. `reason` says why this one must cost much more than that."""
 
     run: Action
     size: int
     unit: str = "runs"
     like: str = ""
     reason: str = ""
+    growth_reason: str = ""  # why a unit must cost more at the larger size
     prepare: Action | None = None  # not measured
-    language: str = "features"
-    scales: bool = True  # False if the application has only the two sizes
+    reads: int = 0  # if set, the figures are for one of so many reads, and the size is that of the stored data
+    app: str = "features"  # see breadth_site.handlers()
+    scales: bool = True  # False if the workload has only the two sizes
 
 
-def records(trial: Trial, handler: str, keys: int = 0, **fields: object) -> list[dict[str, Any]]:
-    """With `keys`, the inputs have that many different keys."""
-    return [
-        trial.record(task_id, handler, **fields)
-        | {"input": {"customer": f"c{n % 97}"} | ({"key": f"{trial.name}{n % keys}"} if keys else {})}
-        for n, task_id in enumerate(trial.task_ids())
-    ]
+def beside_history(run: Action, growth_reason: str = "", reads: int = PAGE_LOADS) -> Workload:
+    workload = Workload(run, 1000, "stored runs", prepare=do.store_history, app="history", scales=False)
+    return replace(workload, growth_reason=growth_reason, reads=reads)
 
 
-def backlog(handler: str, keys: int = 0, until: str = "status = 'succeeded'", **fields: object) -> Action:
-    def run(trial: Trial) -> None:
-        trial.produce(records(trial, handler, keys, **fields))
-        trial.await_runs(trial.size, until)
-
-    return run
-
-
-def long_run(handler: str, **given: object) -> Action:
-    def run(trial: Trial) -> None:
-        trial.produce([trial.record(f"{trial.name}0", handler, input={"count": trial.size} | given)])
-        trial.await_runs(1, "status = 'succeeded' AND continued_as IS NULL")
-
-    return run
-
-
-def plain_runs(handler: str, trial: Trial, count: int = 0) -> None:
-    """Runs of an application of `bench/run effects`, whose tasks take no input."""
-    trial.produce(trial.record(task_id, handler) for task_id in trial.task_ids(count))
-    trial.await_runs(count or trial.size)
-
-
-def sequence(trial: Trial) -> None:
-    plain_runs(f"steps{trial.size}", trial, 1)
-
-
-def source(trial: Trial) -> None:
-    trial.produce(({"task_id": task_id, "cents": 500} for task_id in trial.task_ids()), "orders")
-    trial.await_runs(trial.size)
-
-
-def signals(trial: Trial) -> None:
-    task_id = f"{trial.name}0"
-    items = ({"type": "signal", "task_id": task_id, "name": "item", "payload": n} for n in range(trial.size))
-    trial.produce([trial.record(task_id, "listens", input={"count": trial.size}), *items])
-    trial.await_runs(1)
-
-
-def submit_file(trial: Trial) -> None:
-    trial.command("submit", "-", stdin=json.dumps(records(trial, "empty")))
-    trial.await_runs(trial.size)
-
-
-def post_tasks(trial: Trial) -> None:
-    for record in records(trial, "empty"):
-        trial.request("tasks", record)
-    trial.await_runs(trial.size)
-
-
-def enqueue(trial: Trial) -> None:
-    with psycopg.connect(trial.site.deployment.pod_dsn) as db:
-        db.execute("SELECT holdfast_v1.enqueue('empty', '{}', id) FROM unnest(%s::text[]) id", [trial.task_ids()])
-    trial.await_runs(trial.size)
-
-
-def results_in_turn(trial: Trial) -> None:
-    with trial.client() as client:
-        for task in [client.submit("empty", {}, task_id=task_id) for task_id in trial.task_ids()]:
-            task.result(TIMEOUT_S)
-
-
-def stored_results(trial: Trial) -> None:
-    with trial.client() as client:
-        for task_id in trial.task_ids():
-            client.task(task_id).result(TIMEOUT_S)
-
-
-def retry_records(trial: Trial) -> None:
-    trial.produce({"type": "retry", "task_id": task_id} for task_id in trial.task_ids())
-    trial.await_runs(2 * trial.size, ENDED)
-
-
-def cancel_records(trial: Trial) -> None:
-    trial.produce({"type": "cancel", "task_id": task_id} for task_id in trial.task_ids())
-    trial.await_runs(trial.size, ENDED)
-
-
-def bulk(action: str, runs_each: int) -> Action:
-    def run(trial: Trial) -> None:
-        trial.command("bulk", action, "--label", trial.label, "--limit", str(trial.size), "--reason", "benchmark")
-        trial.await_runs(runs_each * trial.size, ENDED)
-
-    return run
-
-
-def approve(trial: Trial) -> None:
-    with trial.client() as client:
-        while approvals := client.approvals():
-            for approval in approvals:
-                client.approve(approval.operation_id, approval.request_digest)
-    trial.await_runs(trial.size)
-
-
-def schedules(trial: Trial) -> None:
-    with trial.client() as client:
-        for name in trial.task_ids():
-            client.set_schedule(name, "@yearly", "empty", {})
-        client.schedules()
-        for name in trial.task_ids():
-            client.change_schedule(name, "delete")
-
-
-def by_label(*words: str) -> Action:
-    return lambda trial: trial.command(*words, "--label", trial.label, "--limit", str(trial.size), "--json")
-
-
-def of_task(*words: str) -> Action:
-    return lambda trial: trial.command(*words, f"{trial.name}0")
-
-
-def api_pages(route: str) -> Action:
-    def run(trial: Trial) -> None:
-        path = f"{route}?label={trial.label}&limit=50"
-        page = trial.request(path)
-        while page["next_cursor"]:
-            page = trial.request(f"{path}&cursor={page['next_cursor']}")
-
-    return run
-
-
+FINISHED, PAID = backlog("empty"), backlog("pays")
 FAILED = backlog("fails", until=ENDED)
 WAITING = backlog("empty", until="status = 'pending'", not_before="2999-01-01T00:00:00Z")
 HELD = backlog("approved", until="wait_mode IS NOT NULL")
+MANY_CALLS = long_run("parallel_calls")
 IN_TURN = "its runs cannot share transactions"
+GROUPS = "it groups each recent failure by its error, up to a limit"
+LARGE = "× 100 kB"
 WORKLOADS = {
     # Submitting.
-    "kafka": Workload(backlog("empty"), 300),
-    "source": Workload(source, 300, like="kafka"),
-    "submit": Workload(submit_file, 300, like="kafka"),
-    "enqueue": Workload(enqueue, 300, like="kafka"),
-    "api-submit": Workload(post_tasks, 10, like="kafka", reason="each request waits for Kafka and the pod"),
-    "client-results": Workload(results_in_turn, 30, like="kafka", reason="each submission waits for Kafka"),
+    "kafka": Workload(FINISHED, 300),
+    "source": Workload(do.source, 300, like="kafka"),
+    "submit": Workload(do.submit_file, 300, like="kafka"),
+    "enqueue": Workload(do.enqueue, 300, like="kafka"),
+    "duplicates": Workload(do.duplicates, 100, like="kafka", prepare=FINISHED),
+    "kafka-in-turn": Workload(do.records_in_turn, 10, like="kafka", reason=IN_TURN),
+    "api-submit": Workload(do.post_tasks, 10, like="kafka-in-turn"),
+    "client-results": Workload(do.results_in_turn, 30, like="kafka-in-turn"),
+    "typescript-client": Workload(do.foreign_client("typescript"), 30, like="client-results"),
+    "go-client": Workload(do.foreign_client("go"), 30, like="client-results"),
+    "java-client": Workload(do.foreign_client("java"), 30, like="client-results"),
+    "schedules": Workload(do.schedules, 10, "schedules"),
+    "firings": Workload(
+        do.fire_schedules,
+        20,
+        "schedules",
+        like="kafka",
+        reason="each is evaluated and stored by itself",
+        prepare=do.create_schedules,
+    ),
     # Flow control.
     "ordered-keys": Workload(backlog("ordered", keys=10**6), 100, like="kafka"),
     "ordered-key": Workload(backlog("ordered", keys=1), 30, like="kafka", reason=IN_TURN),
@@ -176,36 +66,90 @@ WORKLOADS = {
     "entity": Workload(backlog("counter", keys=1), 30, like="ordered-key"),
     "debounce": Workload(backlog("debounced", keys=10, until=ENDED), 100, like="kafka"),
     "batch": Workload(backlog("batched"), 200, like="kafka"),
-    # Effects.
-    "call": Workload(backlog("pays"), 100),
+    # Effects and waits.
+    "call": Workload(PAID, 100),
+    "call-with-undo": Workload(backlog("reserves"), 100, like="call"),
     "budget": Workload(backlog("budgeted"), 100, like="call"),
     "rollback": Workload(backlog("rolls_back"), 30, like="call"),
-    "approval": Workload(approve, 10, like="call", reason="each approval is a request", prepare=HELD),
-    "sleep": Workload(backlog("sleeps"), 100, like="kafka"),
+    "https-call": Workload(
+        backlog("calls_https"), 30, like="call", reason="without a key, each has its own TLS connection"
+    ),
+    "remote-job": Workload(backlog("calls_job"), 30, like="https-call"),
+    "approval": Workload(do.approve, 10, like="kafka-in-turn", prepare=HELD),
+    "bulk-approve": Workload(do.bulk_approve, 30, like="call", reason="each approval is a transaction", prepare=HELD),
+    "sleep": Workload(backlog("sleeps"), 100, like="call"),
+    "keyed-event": Workload(do.keyed_events, 100, like="call"),
     # One long run.
     "steps": Workload(long_run("pages", length=10_000), 100, "steps"),
-    "parallel-calls": Workload(long_run("parallel_calls"), 100, "calls", like="call"),
+    "parallel-calls": Workload(MANY_CALLS, 100, "calls", like="call"),
     "children": Workload(long_run("children"), 100, "children", like="kafka"),
-    "signals": Workload(signals, 100, "signals", like="steps"),
+    "signals": Workload(do.signals, 100, "signals", like="steps"),
+    "requests": Workload(do.requests_in_turn, 10, "requests", like="kafka-in-turn", prepare=do.start_replier),
+    "publish": Workload(long_run("publishes"), 100, "messages", like="steps"),
     "continue-as-new": Workload(long_run("loops"), 30, like="ordered-key"),
-    "large-value": Workload(long_run("large"), 10, "× 100 kB", scales=False),
+    "stream": Workload(do.stream, 1000, "chunks"),
+    # Large values.
+    "large-step": Workload(long_run("large_step"), 5, LARGE, scales=False),
+    "large-call": Workload(long_run("large_call"), 5, LARGE, like="large-step", scales=False),
+    "large-rows": Workload(
+        long_run("large_rows"), 2, LARGE, like="large-call", reason="each field is converted", scales=False
+    ),
+    "large-input": Workload(
+        do.large_input,
+        5,
+        LARGE,
+        like="large-step",
+        reason="it is stored as an upload, an input and an output",
+        scales=False,
+    ),
     # Operating.
-    "retry": Workload(retry_records, 100, prepare=FAILED),
-    "bulk-retry": Workload(bulk("retry", 2), 100, like="retry", prepare=FAILED),
-    "cancel": Workload(cancel_records, 100, prepare=WAITING),
-    "bulk-cancel": Workload(bulk("cancel", 1), 100, like="cancel", prepare=WAITING),
-    "schedules": Workload(schedules, 10, "schedules"),
-    "list": Workload(by_label("list"), 100, prepare=backlog("empty")),
-    "api-list": Workload(api_pages("runs"), 100, like="list", prepare=backlog("empty")),
-    "op-search": Workload(by_label("op", "search"), 100, "calls", like="list", prepare=backlog("pays")),
-    "api-ledger": Workload(api_pages("ledger"), 100, "calls", like="api-list", prepare=backlog("pays")),
-    "api-results": Workload(stored_results, 20, prepare=backlog("empty")),
-    "list-steps": Workload(of_task("steps"), 100, "steps", prepare=long_run("pages")),
-    "show": Workload(of_task("show"), 100, "calls", prepare=long_run("parallel_calls")),
+    "retry": Workload(do.retry_records, 100, prepare=FAILED),
+    "bulk-retry": Workload(do.bulk("retry", 2), 100, like="retry", prepare=FAILED),
+    "cancel": Workload(do.cancel_records, 100, prepare=WAITING),
+    "bulk-cancel": Workload(do.bulk("cancel", 1), 100, like="cancel", prepare=WAITING),
+    "bulk-erase": Workload(do.bulk_erase, 30, like="retry", prepare=FINISHED),
+    "list": Workload(do.by_label("list"), 100, prepare=FINISHED),
+    "export": Workload(do.labelled("export"), 100, like="list", prepare=FINISHED),
+    "api-list": Workload(do.api_pages("runs"), 100, like="list", prepare=FINISHED),
+    "op-search": Workload(do.by_label("op", "search"), 100, "calls", like="list", prepare=PAID),
+    "op-csv": Workload(do.labelled("op", "search", "--csv"), 100, "calls", like="op-search", prepare=PAID),
+    "api-ledger": Workload(do.api_pages("ledger"), 100, "calls", like="api-list", prepare=PAID),
+    "api-get": Workload(do.get_results, 20, prepare=FINISHED),
+    "api-results": Workload(do.stored_results, 20, like="api-get", prepare=FINISHED),
+    "list-steps": Workload(do.of_task("steps"), 100, "steps", prepare=long_run("pages")),
+    "show": Workload(do.of_task("show"), 100, "calls", prepare=MANY_CALLS),
+    "console-run": Workload(
+        do.run_page,
+        100,
+        "calls",
+        growth_reason="it counts the calls, and reads the journal up to a limit",
+        prepare=MANY_CALLS,
+        reads=PAGE_LOADS,
+    ),
+    # Reading beside stored runs.
+    "console-overview": beside_history(do.page("status?quick=true&findings=true", "activity?window=900"), GROUPS),
+    "console-runs": beside_history(
+        do.page("runs", "runs?status=failed", "runs?handler=pays", "runs?label=customer=c7")
+    ),
+    "console-search": beside_history(
+        do.page("runs?search=t0-7"), "no index has parts of IDs, so it reads runs up to a limit"
+    ),
+    "console-failures": beside_history(do.page("failures"), GROUPS),
+    "console-incidents": beside_history(do.page("outages", "operations", "approvals")),
+    "console-ledger": beside_history(
+        do.page("ledger", "ledger?tool=charge&label=customer=c7", "ledger?status=unknown")
+    ),
+    "console-queues": beside_history(do.page("queues", "handlers", "tools")),
+    "metrics": replace(beside_history(do.scrape, reads=1), prepare=do.before_scrape),
+    "status": beside_history(do.command("status"), GROUPS, reads=1),
+    # Agents. The framework alone runs in one step.
+    "agent-alone": Workload(long_run("framework"), 10, "turns", app="agents", scales=False),
+    "agent": Workload(long_run("agent"), 10, "turns", like="agent-alone", app="agents", scales=False),
+    "chat": Workload(do.chat, 5, "turns", like="agent", app="agents", scales=False),
 }
-CALLS = Workload(functools.partial(plain_runs, "posts3"), 100, language="c")
-STEPS = Workload(sequence, effects.SEQUENCE, "steps", language="c", scales=False)
+CALLS = Workload(functools.partial(do.plain_runs, "posts3"), 100, app="c")
+STEPS = Workload(do.sequence, effects.SEQUENCE, "steps", app="c", scales=False)
 WORKLOADS |= {"c-calls": CALLS, "c-steps": STEPS}
 for sdk in "python", "typescript", "go", "java":
-    WORKLOADS[f"{sdk}-calls"] = replace(CALLS, language=sdk, like="c-calls")
-    WORKLOADS[f"{sdk}-steps"] = replace(STEPS, language=sdk, like="c-steps")
+    WORKLOADS[f"{sdk}-calls"] = replace(CALLS, app=sdk, like="c-calls")
+    WORKLOADS[f"{sdk}-steps"] = replace(STEPS, app=sdk, like="c-steps")

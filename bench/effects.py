@@ -7,6 +7,7 @@ Each round starts one system afresh and stops it before the other starts. The or
 import argparse
 import contextlib
 import json
+import shlex
 import shutil
 import statistics
 import string
@@ -53,19 +54,30 @@ def build_typescript() -> None:
     subprocess.run(["npm", "run", "build"], cwd=ROOT / "sdk/typescript", check=True, stdout=sys.stderr)
 
 
-def go_worker() -> str:
-    binary = ROOT / "build/effects_go"
-    subprocess.run(["go", "build", "-buildvcs=false", "-o", binary], cwd=ROOT / "bench/sdk/effects_go", check=True)
-    return f"exec {binary}"
+def build_go(package: str, name: str) -> Path:
+    binary = ROOT / "build" / name
+    subprocess.run(
+        ["go", "build", "-buildvcs=false", "-o", binary, package], cwd=ROOT / "bench/sdk/effects_go", check=True
+    )
+    return binary
 
 
-def java_worker() -> str:
-    classes, libraries = ROOT / "build/effects_java", Path(servers.DEPS, "java/libs/*")
-    sources = ["-sourcepath", f"{ROOT}/sdk/java/src/main/java", f"{ROOT}/bench/sdk/EffectsApp.java"]
+def build_java(name: str) -> list[str | Path]:
+    """Compiles a class of bench/sdk with the SDK, and returns its command."""
+    classes, libraries = ROOT / "build/bench_java" / name, Path(servers.DEPS, "java/libs/*")
+    sources = ["-sourcepath", f"{ROOT}/sdk/java/src/main/java", f"{ROOT}/bench/sdk/{name}.java"]
     shutil.rmtree(classes, ignore_errors=True)
     subprocess.run(["javac", "-d", classes, "-cp", libraries, *sources], check=True)
     # In a run this short, the optimizing compiler costs more CPU than it saves.
-    return f"exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp '{classes}:{libraries}' EffectsApp"
+    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{classes}:{libraries}", name]
+
+
+def go_worker() -> str:
+    return f"exec {build_go('.', 'effects_go')}"
+
+
+def java_worker() -> str:
+    return f"exec {shlex.join(map(str, build_java('EffectsApp')))}"
 
 
 # Each builds its application and returns the worker's command. The system "holdfast" is the Python SDK.

@@ -1,5 +1,7 @@
 """The tasks of `bench/run breadth` that use one feature each. An input's `count` is the size of a long run."""
 
+import asyncio
+import os
 import random
 from typing import Any
 
@@ -30,6 +32,28 @@ async def wire(op: Operation, cents: int) -> None:
     pass
 
 
+@app.tool(hold_on_failure=False)
+async def mail(op: Operation, customer: str) -> None:
+    raise TimeoutError("the mail server did not answer")
+
+
+@app.tool()
+async def download(op: Operation, length: int) -> str:
+    return await page(255, length)
+
+
+@app.tool()
+async def query(op: Operation, count: int) -> list[Input]:
+    return [{"id": n, "customer": f"c{n % 97}", "cents": 37 * n, "paid": n % 3 > 0} for n in range(count)]
+
+
+async def write_tokens(count: int) -> None:
+    for number in range(count):
+        holdfast.write_chunk({"text": f" token{number}"})
+        if number % 100 == 0:
+            await asyncio.sleep(0.005)
+
+
 async def page(number: int, length: int) -> str:
     return random.Random(number).randbytes(length // 2).hex()
 
@@ -47,6 +71,36 @@ async def fails(ctx: Context, given: Input) -> None:
 @app.task
 async def pays(ctx: Context, given: Input) -> None:
     await ctx.call("charge", charge, given["customer"], 500)
+
+
+@app.task(retry_ms=3_600_000)
+async def raises(ctx: Context, given: Input) -> None:
+    raise KeyError("currency")
+
+
+@app.task
+async def mails(ctx: Context, given: Input) -> None:
+    await ctx.call("mail", mail, given["customer"])
+
+
+@app.task
+async def reserves(ctx: Context, given: Input) -> None:
+    await ctx.call("charge", charge, given["customer"], 500, undo=Undo(refund, given["customer"]))
+
+
+@app.task
+async def calls_https(ctx: Context, given: Input) -> None:
+    await ctx.call("post", "https", given)
+
+
+@app.task
+async def calls_job(ctx: Context, given: Input) -> None:
+    await ctx.call("start", "job", given)
+
+
+@app.task
+async def awaits_payment(ctx: Context, given: Input) -> None:
+    await ctx.event("paid", given["key"])
 
 
 @app.task
@@ -119,5 +173,38 @@ async def loops(ctx: Context, given: Input) -> None:
 
 
 @app.task
-async def large(ctx: Context, given: Input) -> int:
+async def replies(ctx: Context, given: Input) -> None:
+    for _ in range(given["count"]):
+        request = await ctx.request("echo")
+        request.reply(request.payload)
+
+
+@app.task
+async def publishes(ctx: Context, given: Input) -> None:
+    for number in range(given["count"]):
+        ctx.publish(os.environ["TOPIC"], f"c{number % 97}", {"receipt": number})
+
+
+@app.task
+async def tokens(ctx: Context, given: Input) -> None:
+    await ctx.step("write", write_tokens, given["count"])
+
+
+@app.task
+async def large_step(ctx: Context, given: Input) -> int:
     return len(await ctx.step("page", page, 255, 100_000 * given["count"]))
+
+
+@app.task
+async def large_call(ctx: Context, given: Input) -> int:
+    return len(await ctx.call("download", download, 100_000 * given["count"]))
+
+
+@app.task
+async def large_rows(ctx: Context, given: Input) -> int:
+    return len(await ctx.call("query", query, 1750 * given["count"]))  # a row has about 57 bytes
+
+
+@app.task
+async def echoes(ctx: Context, given: Input) -> str:
+    return str(given["text"])
