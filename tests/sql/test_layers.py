@@ -82,6 +82,15 @@ def test_requests_and_explanations_for_operators_are_in_admin():
     assert [name for name in names if name.startswith(("@iface@.admin_", "@schema@.explain_"))] == []
 
 
+def test_each_reason_code_has_a_sentence_and_each_sentence_is_used():
+    [sentences] = [body for name, _, body in DEFINED if name == "@schema@.explain_reason"]
+    returned = set()
+    for _, _, body in DEFINED:
+        for first_argument in re.findall(r"@schema@\.reason\(('\w+'|CASE .*? END)", body, re.DOTALL):
+            returned |= set(re.findall(r"(?:^|THEN |ELSE )'(\w+)'", first_argument))
+    assert returned == set(re.findall(r"WHEN '(\w+)' THEN", sentences))
+
+
 def test_the_map_shows_each_folder_in_its_layer():
     page = (SQL / "README.md").read_text(encoding="utf-8").partition("\n## Layers\n")[2].partition("\n## ")[0]
     shown = {

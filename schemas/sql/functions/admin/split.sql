@@ -36,7 +36,9 @@ BEGIN
     v_why := CASE WHEN r.run_id IS NULL THEN 'there is no such task or run'
                   WHEN r.ended_by = 'split' THEN 'the batch was already split'
                   WHEN NOT @schema@.is_batch(v_run) THEN 'only a batch that waits after an error can be split'
-                  ELSE coalesce(@schema@.repair_refusal(r), @schema@.left_behind(r) || ', which new batches would repeat') END;
+                  ELSE coalesce(@schema@.explain_reason(@schema@.repair_refusal(r)),
+                                @schema@.explain_reason(@schema@.left_behind(r)) || ', which new batches would repeat')
+             END;
     IF v_why IS NOT NULL THEN
         RETURN QUERY SELECT jsonb_build_object('detail', v_why, 'run_id', r.run_id, 'outcome',
             CASE WHEN r.run_id IS NULL THEN 'missing' WHEN r.ended_by = 'split' THEN 'duplicate' ELSE 'not_allowed' END);

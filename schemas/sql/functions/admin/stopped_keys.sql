@@ -72,7 +72,7 @@ DECLARE
     v_run     uuid;
     v_skipped uuid;
     v_open    @schema@.agent_runs;
-    v_why     text;
+    v_why     jsonb;
     v_answer  text[]; -- outcome and detail
 BEGIN
     PERFORM @schema@.read_committed('admin_skip');
@@ -94,7 +94,8 @@ BEGIN
         PERFORM @schema@.skip_waiting_run(v_open) WHERE v_why IS NULL;
     END IF;
     v_answer := CASE WHEN v_skipped IS NOT NULL THEN ARRAY['ok', 'the run stays failed, and no longer stops its key']
-                     WHEN v_why IS NOT NULL AND @schema@.stop_state(v_run) IS NULL THEN ARRAY['not_allowed', v_why]
+                     WHEN v_why IS NOT NULL AND @schema@.stop_state(v_run) IS NULL
+                         THEN ARRAY['not_allowed', @schema@.explain_reason(v_why)]
                      WHEN v_open.run_id IS NOT NULL AND v_why IS NULL THEN ARRAY['ok', 'the run has ended as failed, and its effects remain']
                      WHEN v_run IS NULL THEN ARRAY['missing', 'there is no such task or run']
                      WHEN @schema@.stop_state(v_run) = 'skipped' THEN ARRAY['duplicate', 'the run was already skipped']

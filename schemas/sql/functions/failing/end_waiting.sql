@@ -11,44 +11,51 @@ BEGIN
 END $$;
 
 -- open_work: names a call or child of the run that can still have an effect; NULL if there is none.
-CREATE OR REPLACE FUNCTION @schema@.open_work(p_run_id uuid) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.open_work(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT min(format(CASE o.tool_name WHEN 'holdfast.task' THEN 'its child %s is open' ELSE 'its call %s is unsettled' END, o.step_id))
-                   FILTER (WHERE o.status IN ('prepared', 'dispatching', 'unknown') OR @schema@.is_lingering(o.operation_id))
-            FROM @schema@.tool_operations o WHERE o.run_id = p_run_id);
+    RETURN (SELECT @schema@.reason(CASE o.tool_name WHEN 'holdfast.task' THEN 'open_child' ELSE 'open_call' END,
+                                   o.step_id)
+            FROM (SELECT x.operation_id, x.step_id, x.tool_name, x.status FROM @schema@.tool_operations x
+                  WHERE x.run_id = p_run_id OFFSET 0) o
+            WHERE o.status IN ('prepared', 'dispatching', 'unknown') OR @schema@.is_lingering(o.operation_id)
+            ORDER BY o.tool_name = 'holdfast.task', o.step_id LIMIT 1);
 END $$;
 
 -- repair_refusal: why this run cannot be ended as a waiting run, or NULL. The answer holds while the caller has the run's lock,
 -- because waking and leasing it need that lock.
-CREATE OR REPLACE FUNCTION @schema@.repair_refusal(r @schema@.agent_runs) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.repair_refusal(r @schema@.agent_runs) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_source text;
 BEGIN
     IF @schema@.failing_state(r.run_id) IS NULL THEN
-        RETURN coalesce('the run waits for the result of task ' || (@schema@.failing_source(r.run_id)).task_id || '; repair that task',
-                        concat('the run is not waiting after an error', '; ' || @schema@.open_work(r.run_id)));
+        v_source := (@schema@.failing_source(r.run_id)).task_id;
+        RETURN CASE WHEN v_source IS NOT NULL THEN @schema@.reason('awaits_failing_task', v_source)
+                    ELSE @schema@.reason('not_failing') || jsonb_build_object('also', @schema@.open_work(r.run_id)) END;
     ELSIF (SELECT CASE WHEN l.owner IS NOT NULL OR l.ran_out THEN r.wait_mode IS NULL OR r.woke_reason IS NOT NULL
                        ELSE @schema@.may_execute(l, statement_timestamp()) END
            FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) THEN
-        RETURN 'an attempt of the run is executing; repeat the command when it has ended';
+        RETURN @schema@.reason('attempt_executing');
     END IF;
     RETURN @schema@.open_work(r.run_id);
 END $$;
 
 -- left_behind: names what the task or its children have done that another run would not know of; NULL if there is nothing.
-CREATE OR REPLACE FUNCTION @schema@.left_behind(r @schema@.agent_runs) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.left_behind(r @schema@.agent_runs) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_chains uuid[] := @schema@.chain_family(r.run_id);
 BEGIN
     RETURN coalesce(
-        (SELECT CASE o.tool_name WHEN 'holdfast.undo' THEN 'it has registered an undo' ELSE format('its call %s has had an effect', o.step_id) END
+        (SELECT CASE o.tool_name WHEN 'holdfast.undo' THEN @schema@.reason('has_undo')
+                                 ELSE @schema@.reason('has_effect', o.step_id) END
          FROM unnest(v_chains) c, @schema@.operations_of_chain(c) o
          WHERE o.tool_name = 'holdfast.undo' OR (o.status NOT IN ('failed_final', 'cancelled')
                                                  AND @schema@.is_effect(o.tool_name, o.capability, o.declaration, o.compensates)) LIMIT 1),
-        (SELECT 'it has consumed a signal' FROM unnest(v_chains) c, @schema@.chain_of(c) AS h(run_id),
+        (SELECT @schema@.reason('consumed_signal') FROM unnest(v_chains) c, @schema@.chain_of(c) AS h(run_id),
                 LATERAL (SELECT FROM @schema@.signals s WHERE s.consumed_by = h.run_id AND s.set_aside IS NULL LIMIT 1) s LIMIT 1),
-        (SELECT 'it has continued as new' FROM unnest(v_chains) c WHERE @schema@.is_later_link(c) LIMIT 1));
+        (SELECT @schema@.reason('continued') FROM unnest(v_chains) c WHERE @schema@.is_later_link(c) LIMIT 1));
 END $$;
 
 -- end_waiting_run: fails a locked run with its last error. The caller has checked repair_refusal().

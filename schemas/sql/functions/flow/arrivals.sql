@@ -92,7 +92,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.arrival_failure(p_run_id uuid, p_key uuid, p_other_keys jsonb, p_former boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_why text;
+    v_why jsonb;
 BEGIN
     IF p_key IS NULL THEN
         RETURN jsonb_build_object('reason', 'invalid_key', 'detail', 'key_by finds no string, number or boolean');
@@ -100,11 +100,11 @@ BEGIN
         v_why := coalesce(@schema@.why_superseded(p_run_id, (SELECT r.fresh FROM @schema@.agent_runs r WHERE r.run_id = p_run_id),
                                                   @schema@.followed_by(p_run_id), p_key || ARRAY(SELECT o.value::uuid FROM jsonb_each_text(p_other_keys) o)),
                           CASE WHEN p_former AND NOT @schema@.stops_key(p_run_id)
-                               THEN 'key_by has changed, so later runs may have superseded this one; '
-                                    'to apply the older input anyway, retry with --allow-superseded' END);
+                               THEN @schema@.reason('run_rekeyed') END);
     END IF;
     v_why := coalesce((SELECT @schema@.event_refusal(p_run_id, false) FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND NOT r.fresh), v_why);
-    RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('reason', 'superseded', 'detail', v_why) END;
+    RETURN CASE WHEN v_why IS NOT NULL
+                THEN jsonb_build_object('reason', 'superseded', 'detail', @schema@.explain_reason(v_why)) END;
 END $$;
 
 -- assign_keys: queues new runs under the keys that a pod has selected, or fails them. Returns how many it handled.

@@ -11,11 +11,15 @@ END $$;
 
 -- regroup_refusal: a batch with a skipped member is never retried, and its members join new batches. Returns why that would repeat
 -- an effect, or NULL.
-CREATE OR REPLACE FUNCTION @schema@.regroup_refusal(p_run_id uuid) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.regroup_refusal(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE STRICT AS $$
+DECLARE
+    v_skipped text := @schema@.skipped_member(p_run_id);
 BEGIN
-    RETURN (SELECT 'task ' || @schema@.skipped_member(p_run_id) || ' was skipped, and a new batch without it would repeat the call '
-                   || o.step_id || '; to accept that, retry with --fresh'
+    IF v_skipped IS NULL THEN
+        RETURN NULL;
+    END IF;
+    RETURN (SELECT @schema@.reason('member_skipped', v_skipped, o.step_id)
             FROM @schema@.agent_runs r, @schema@.operations_of_chain(r.first_run_id) o
             WHERE r.run_id = p_run_id AND o.capability <> 'safe_to_repeat' AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
               AND (o.status IN ('dispatching', 'unknown') OR (o.tool_name = 'holdfast.task' AND o.remote_id IS NOT NULL)
@@ -98,7 +102,8 @@ BEGIN
     INTO v_status FROM @schema@.agent_runs r WHERE r.run_id = v_batch;
     IF coalesce(v_status, 'failed') IN ('failed', 'cancelled') THEN
         IF @schema@.regroup_refusal(v_batch) IS NOT NULL THEN
-            RETURN @schema@.fail_unexecuted(ARRAY[f.run_id], 'rejoining', 'batch_not_retried', @schema@.regroup_refusal(v_batch)) > 0;
+            RETURN @schema@.fail_unexecuted(ARRAY[f.run_id], 'rejoining', 'batch_not_retried',
+                                            @schema@.explain_reason(@schema@.regroup_refusal(v_batch))) > 0;
         ELSIF NOT @schema@.batch_has_effects(v_batch) OR @schema@.skipped_member(v_batch) IS NOT NULL THEN
             UPDATE @schema@.flow_runs m SET state = 'new', merged_into = NULL, item = NULL, inherited = false WHERE m.run_id = f.run_id;
             RETURN true;

@@ -63,16 +63,16 @@ END $$;
 
 -- event_refusal: why a retry of this run, other than a fresh one, would corrupt its entity's state; or NULL.
 -- p_replays: the retry would replay its whole journal even if it is superseded.
-CREATE OR REPLACE FUNCTION @schema@.event_refusal(p_run_id uuid, p_replays boolean) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.event_refusal(p_run_id uuid, p_replays boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
     RETURN (SELECT CASE WHEN bool_or(r.status = 'succeeded')
-                        THEN 'the entity has already applied this event; to apply it twice, use a new task ID'
+                        THEN @schema@.reason('event_applied')
                         WHEN p_replays AND @schema@.has_journal(r.first_run_id) AND @schema@.chain_effects(p_run_id) IS NOT NULL
                              AND @schema@.why_superseded(p_run_id, false, NULL) IS NOT NULL
-                            THEN 'its recorded steps saw an older state of the entity; retry with --from its first step' END
+                            THEN @schema@.reason('older_state') END
             FROM @schema@.runs_of_chains(ARRAY[v_chain]) r
             WHERE r.entity_key IS NOT NULL AND NOT @schema@.stops_key(p_run_id) GROUP BY r.first_run_id);
 END $$;

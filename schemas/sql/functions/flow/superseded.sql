@@ -93,10 +93,9 @@ END $$;
 -- Every later run that has started counts. So that the runs of an outage can be retried in order, those that are being retried, or
 -- are not after p_followed_by, count only for effects that their retries would adopt and this run would still have.
 -- p_repeats: the run does not adopt its earlier calls.
-CREATE OR REPLACE FUNCTION @schema@.why_superseded(p_run_id uuid, p_repeats boolean, p_followed_by uuid, p_keys uuid[] DEFAULT NULL) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.why_superseded(p_run_id uuid, p_repeats boolean, p_followed_by uuid, p_keys uuid[] DEFAULT NULL) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_fix   constant text := '; to apply the older input anyway, retry with --allow-superseded';
     f       @schema@.flow_runs;
     p       @schema@.flow_policies;
     v_first uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
@@ -114,7 +113,7 @@ BEGIN
     IF v_newer IS NOT TRUE AND @schema@.stops_key(p_run_id) THEN
         RETURN NULL;
     ELSIF f.batch_size IS NOT NULL AND f.position < p.rekeyed_position THEN
-        RETURN 'key_by has changed, so later runs may have superseded this batch' || v_fix;
+        RETURN @schema@.reason('batch_rekeyed');
     END IF;
     SELECT p_keys || array_agg(x.key), bool_or(x.superseded) INTO p_keys, v_gone
     FROM @schema@.flow_runs x WHERE x.run_id = ANY (ARRAY(SELECT @schema@.chain_of(v_first)));
@@ -139,22 +138,21 @@ BEGIN
         SELECT x.run_id FROM @schema@.flow_runs x
         WHERE x.key = k.key AND x.state = 'ended' AND x.position > f.position AND NOT x.effects <@ v_made LIMIT 1) l LIMIT 1;
     IF FOUND OR v_gone THEN
-        RETURN concat('superseded by a later run of its key',
-                      (SELECT ' (task ' || r.task_id || ')' FROM @schema@.agent_runs r WHERE r.run_id = v_later), v_fix);
+        RETURN coalesce((SELECT @schema@.reason('superseded_by', r.task_id) FROM @schema@.agent_runs r
+                         WHERE r.run_id = v_later), @schema@.reason('superseded'));
     END IF;
     v_later := @schema@.last_attempted(p_run_id, p_keys);
     IF @schema@.stops_key(v_later) OR (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = v_later)
        <= (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = p_followed_by) THEN
         RETURN NULL;
     END IF;
-    RETURN (SELECT format('superseded by a later run of its key (task %s), which did not succeed but may have had an effect; '
-                          'select both, and the failed or cancelled runs between them, in one bulk retry%s', r.task_id, v_fix)
+    RETURN (SELECT @schema@.reason('superseded_by_failure', r.task_id)
             FROM @schema@.agent_runs r WHERE r.run_id = v_later);
 END $$;
 
 -- superseded_refusal: as why_superseded(), before the retry of this run is created. The retry of a merged run may only collect a
 -- result, so it is not refused. assign_keys() checks every retry again, under the lock of flow_apply().
-CREATE OR REPLACE FUNCTION @schema@.superseded_refusal(p_run_id uuid, p_repeats boolean, p_followed_by uuid DEFAULT NULL) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.superseded_refusal(p_run_id uuid, p_repeats boolean, p_followed_by uuid DEFAULT NULL) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT @schema@.why_superseded(p_run_id, p_repeats, p_followed_by) FROM @schema@.flow_runs f

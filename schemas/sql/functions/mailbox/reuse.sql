@@ -70,7 +70,7 @@ BEGIN
 END $$;
 
 -- signal_refusal: why the retry of this run needs a decision first; or NULL. p_options are those of retry_refusal().
-CREATE OR REPLACE FUNCTION @schema@.signal_refusal(r @schema@.agent_runs, p_options jsonb) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.signal_refusal(r @schema@.agent_runs, p_options jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_name text;
@@ -80,16 +80,14 @@ BEGIN
     FROM jsonb_to_recordset(@schema@.signals_after_cut(r.run_id, p_options))
          AS s(signal text, run_id uuid, decision text)
     WHERE s.decision IS NULL AND NOT coalesce(p_options -> 'signals', '[]') ? s.signal ORDER BY s.signal LIMIT 1;
-    IF v_name IS NOT NULL AND p_options @> '{"is_record": true}' THEN
-        RETURN format('the signal %1$s was consumed after the cut; retry with "reuse_signals": ["%1$s"] to receive it '
-                      'again, or with "leave_signals": ["%1$s"] to wait for a new one. From an SDK, use '
-                      '`holdfast retry` instead, which decides about signal:%1$s', v_name);
-    ELSIF v_name IS NOT NULL AND p_options -> 'kept' = '{}' AND @schema@.replays_journal(v_run) THEN
-        RETURN format('the signal %s may have been consumed after the cut, but the journal could not be read; '
-                      '`holdfast retry --dry-run` shows why', v_name);
+    IF v_name IS NULL THEN
+        RETURN NULL;
+    ELSIF p_options @> '{"is_record": true}' THEN
+        RETURN @schema@.reason('signal_after_cut_of_record', v_name);
+    ELSIF p_options -> 'kept' = '{}' AND @schema@.replays_journal(v_run) THEN
+        RETURN @schema@.reason('journal_unread', v_name);
     END IF;
-    RETURN CASE WHEN v_name IS NOT NULL THEN format('the signal %1$s was consumed after the cut; retry with --reuse signal:%1$s to receive it '
-                                                    'again, or with --leave signal:%1$s to wait for a new one', v_name) END;
+    RETURN @schema@.reason('signal_after_cut', v_name);
 END $$;
 
 -- signal_decisions: the decisions of a record that reuses the signals p_names. Only those after the cut are rewound, so

@@ -230,25 +230,27 @@ DECLARE
     v_resume boolean := p_options @> '{"resume": true}';
     v_doubt  text[] := @schema@.in_doubt_before(r.run_id);
     v_open   boolean := r.status IN ('pending', 'running');
-    v_why    text;
+    v_why    jsonb;
 BEGIN
     IF v_open AND p_options ->> 'from' IS NULL AND NOT (v_fresh AND p_options ->> 'decisions' IS NOT NULL) THEN
         RETURN jsonb_build_object('outcome', 'task_active');
     END IF;
     v_why := CASE WHEN v_open THEN @schema@.repair_refusal(r) END;
     IF v_why IS NOT NULL THEN
-        RETURN jsonb_build_object('outcome', 'task_active', 'warning', v_why);
+        RETURN jsonb_build_object('outcome', 'task_active', 'warning', @schema@.explain_reason(v_why));
     ELSIF @schema@.is_erased(r.run_id) THEN
         RETURN jsonb_build_object('outcome', 'not_allowed');
     ELSIF NOT v_open AND r.task_id ^@ 'batch:' AND @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN
-        RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', 'this batch had no effects; retry its tasks, which then join new batches');
+        RETURN jsonb_build_object('outcome', 'not_allowed',
+                                  'warning', @schema@.explain_reason(@schema@.reason('batch_without_effects')));
     ELSIF @schema@.rolling_back(r.run_id) THEN
         RETURN jsonb_build_object('outcome', 'unsettled_operations', 'operations', coalesce(v_doubt, '{}'),
-                                  'warning', 'a rollback is in progress; retry when it has ended');
+                                  'warning', @schema@.explain_reason(@schema@.reason('rolling_back')));
     ELSIF v_resume AND (CASE WHEN v_doubt IS NULL OR p_options @> '{"allow_unsettled": true}'
                             THEN @schema@.checkpoint_is_undone(r.run_id)
                             ELSE @schema@.checkpoint_has_sent_undo(r.run_id) END) THEN -- an effect in doubt may stand
-        RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', 'the checkpoint describes work that was undone; retry without resume');
+        RETURN jsonb_build_object('outcome', 'not_allowed',
+                                  'warning', @schema@.explain_reason(@schema@.reason('checkpoint_undone')));
     ELSIF v_doubt IS NOT NULL AND NOT p_options @> '{"allow_unsettled": true}' THEN
         RETURN jsonb_build_object('outcome', 'unsettled_operations', 'operations', v_doubt);
     END IF;
@@ -257,16 +259,16 @@ BEGIN
         (SELECT @schema@.regroup_refusal(f.merged_into) FROM @schema@.flow_runs f WHERE f.run_id = r.run_id AND f.item IS NOT NULL)) END;
     v_why := coalesce(CASE WHEN r.task_id ^@ 'child:' THEN @schema@.sender_refusal(r.run_id) END, v_why);
     IF v_why IS NOT NULL THEN
-        RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'detail', v_why);
+        RETURN @schema@.explain_refusal(v_why);
     END IF;
     v_why := CASE WHEN NOT p_options @> '{"allow_superseded": true}' AND NOT v_open -- an open run still holds its key
                   THEN @schema@.superseded_refusal(r.run_id, v_fresh OR p_options ->> 'from' IS NOT NULL, (p_options ->> 'followed_by')::uuid) END;
     IF v_why IS NOT NULL THEN
-        RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'superseded', true);
+        RETURN jsonb_build_object('outcome', 'not_allowed', 'superseded', true,
+                                  'warning', @schema@.explain_reason(v_why));
     END IF;
     v_why := CASE WHEN NOT (v_fresh OR p_options @> '{"allow_after_hook": true}') THEN @schema@.hook_refusal(r.run_id, v_resume) END;
-    v_why := coalesce(v_why, @schema@.signal_refusal(r, p_options));
-    RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'detail', v_why) END; -- clients show the detail
+    RETURN @schema@.explain_refusal(coalesce(v_why, @schema@.signal_refusal(r, p_options)));
 END $$;
 
 -- retry_journals: the runs whose journals the caller of retry() reads for p_kept.                     interface; worker

@@ -84,7 +84,7 @@ BEGIN
                                                        WHERE x.operation_id = ANY (p_operation_ids[:i.ord::integer - 1]))
                    THEN 'another item of this call names the same effect'
                WHEN i.kind = 'compensate' AND p_by[i.ord] = 'on_cancel' AND @schema@.compensation_doubt(o) IS NOT NULL
-                   THEN @schema@.compensation_doubt(o)
+                   THEN @schema@.explain_reason(@schema@.compensation_doubt(o))
                WHEN i.kind = 'compensate' AND u.run_id IS NOT NULL
                    THEN 'run ' || u.run_id || ' of the same submission depends on its effect'
                WHEN i.kind = 'remote_cancel' AND NOT (o.status = 'dispatching'

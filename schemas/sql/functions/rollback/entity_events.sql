@@ -20,12 +20,11 @@ END $$;
 
 -- sender_refusal: why this event cannot be retried alone, or NULL. Its sender has recorded the failure, so it would neither undo the
 -- event nor refrain from sending it again.
-CREATE OR REPLACE FUNCTION @schema@.sender_refusal(p_run_id uuid) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.sender_refusal(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT format(CASE WHEN o.compensates IS NULL THEN 'the sender has recorded that this event failed; retry task %s instead'
-                               ELSE 'this event is an undo; send it again with holdfast rollback %s --resend' END,
-                          (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id))
+    RETURN (SELECT @schema@.reason(CASE WHEN o.compensates IS NULL THEN 'failure_recorded' ELSE 'event_is_undo' END,
+                                   (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id))
             FROM @schema@.started_by(p_run_id) o
             WHERE o.status = 'failed_final' AND NOT @schema@.stops_key(p_run_id)
               AND (o.compensates IS NOT NULL OR (NOT o.detached AND @schema@.is_event(o.tool_name, o.declaration))) LIMIT 1);

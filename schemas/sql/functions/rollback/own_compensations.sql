@@ -84,7 +84,7 @@ END $$;
 -- compensation_doubt: returns why a rollback must leave the due effect o to an operator, or NULL. Another request to
 -- the compensating tool may be a full refund, a partial one or unrelated. The tool of a registered undo may be a
 -- general one, such as a mailer, so only a call that follows a failed call counts there.
-CREATE OR REPLACE FUNCTION @schema@.compensation_doubt(o @schema@.tool_operations) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.compensation_doubt(o @schema@.tool_operations) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_own @schema@.tool_operations;
@@ -93,16 +93,13 @@ BEGIN
        -- Only an operator resends a compensation, so that question has been answered.
        AND NOT EXISTS (SELECT FROM @schema@.tool_operations sent WHERE sent.compensates = o.operation_id
                          AND starts_with(sent.step_id, o.step_id || '.compensate')) THEN
-        RETURN 'its task began before or during the upgrade to 0.10.0, and may have cleaned up by itself; '
-               'check whether the effect remains';
+        RETURN @schema@.reason('may_have_cleaned_up');
     ELSIF @schema@.has_untracked_attempt(o) THEN
-        RETURN 'an attempt from before this undo was deployed may still be executing; restart its worker, then use '
-               'holdfast op compensate';
+        RETURN @schema@.reason('untracked_attempt');
     ELSIF @schema@.call_target(o.tool_name, o.declaration) = o.declaration ->> 'compensate_tool' THEN
         RETURN NULL;
     END IF;
     v_own := @schema@.own_compensation(o, NULL, o.tool_name = 'holdfast.undo');
-    RETURN CASE WHEN o.tool_name <> v_own.tool_name THEN format(
-        'the task called %s itself, as %s and with another request; check whether the effect remains',
-        v_own.tool_name, v_own.operation_id) END;
+    RETURN CASE WHEN o.tool_name <> v_own.tool_name
+                THEN @schema@.reason('own_compensation', v_own.tool_name, v_own.operation_id) END;
 END $$;

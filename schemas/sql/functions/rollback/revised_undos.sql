@@ -3,7 +3,7 @@
 -- same.
 
 -- revision_problem: returns why the verdict on the operation o cannot change any more, or NULL if it can.
-CREATE OR REPLACE FUNCTION @schema@.revision_problem(o @schema@.tool_operations) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.revision_problem(o @schema@.tool_operations) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_chain    uuid := @schema@.sending_chain(o.operation_id);
@@ -12,7 +12,7 @@ BEGIN
     IF coalesce(o.undo_state, '') NOT IN ('gone', 'stands') THEN
         RETURN NULL;
     ELSIF o.tool_name <> 'holdfast.undo' THEN
-        RETURN (SELECT 'its effect is recorded with its undo, ' || undo_op.operation_id
+        RETURN (SELECT @schema@.reason('recorded_with_undo', undo_op.operation_id)
                 FROM @schema@.call_undo(o) undo_op WHERE undo_op.undo_state IS NOT NULL);
     ELSIF @schema@.has_evidence(o.operation_id, 'step_forgotten') THEN
         RETURN NULL;
@@ -21,10 +21,10 @@ BEGIN
     RETURN CASE
         WHEN v_last_run.created_at > (SELECT max(evidence.at) FROM @schema@.operation_evidence evidence
                                       WHERE evidence.operation_id = o.operation_id AND evidence.kind = 'rollback')
-        THEN format('run %s was started with the earlier verdict; to repeat the work, retry with %s', v_last_run.run_id,
-                    CASE WHEN @schema@.undoes_call(o.declaration) THEN '--fresh' ELSE '--from' END)
+        THEN @schema@.reason(CASE WHEN @schema@.undoes_call(o.declaration) THEN 'call_verdict_used'
+                                  ELSE 'step_verdict_used' END, v_last_run.run_id::text)
         WHEN v_last_run.status IN ('pending', 'running') AND NOT @schema@.rolling_back(v_last_run.run_id)
-        THEN format('run %s has continued with the earlier verdict; wait until it has ended', v_last_run.run_id) END;
+        THEN @schema@.reason('verdict_in_use', v_last_run.run_id::text) END;
 END $$;
 
 -- revise_undo: applies the changed verdict p_effect to the work of the undo o. The caller holds the locks of

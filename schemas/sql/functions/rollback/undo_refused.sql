@@ -108,7 +108,7 @@ BEGIN
                WHEN o.status <> 'succeeded' THEN 'it had no effect'
                WHEN i.effect = 'gone' AND @schema@.counted_on_by(o) IS NOT NULL
                    THEN 'run ' || @schema@.counted_on_by(o) || ' of the same submission depends on its effect'
-               ELSE @schema@.revision_problem(o) END AS why
+               ELSE @schema@.explain_reason(@schema@.revision_problem(o)) END AS why
               FROM unnest(p_operation_ids, p_revisions, p_effect) WITH ORDINALITY AS i(operation_id, revision, effect, ord)
               LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id) d;
 

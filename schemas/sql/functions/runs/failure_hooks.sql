@@ -102,12 +102,13 @@ END $$;
 
 -- hook_refusal: why a retry of this ended run needs allow_after_hook, or NULL. The ledger cannot tell whether a hook has undone work.
 -- That matters unless it has ended with notices as its only calls. The hook of a child or of a batch's member counts too.
-CREATE OR REPLACE FUNCTION @schema@.hook_refusal(p_run_id uuid, p_resume boolean) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.hook_refusal(p_run_id uuid, p_resume boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_runs uuid[] := ARRAY(SELECT @schema@.last_of_chain(c) FROM unnest(@schema@.chain_family(p_run_id)) c);
     v_run  uuid;
-    v_why  text;
+    v_hook text;
+    v_why  jsonb;
     r      record;
 BEGIN
     IF @schema@.is_batch(p_run_id) THEN
@@ -116,16 +117,17 @@ BEGIN
     FOREACH v_run IN ARRAY v_runs LOOP
         SELECT x.has_hook, x.first_run_id, x.tenant_id INTO r FROM @schema@.agent_runs x WHERE x.run_id = v_run;
         CONTINUE WHEN r.has_hook IS NOT TRUE OR (p_resume OR @schema@.has_begun_work(r.first_run_id, v_run)) IS NOT TRUE;
-        SELECT coalesce((SELECT format('has called %s, which is not declared as a notice and', e.tool_name)
+        v_hook := @schema@.hook_task_id(v_run);
+        SELECT coalesce((SELECT @schema@.reason('hook_has_called', v_hook, e.tool_name)
                          FROM @schema@.unreached_calls(h.first_run_id, NULL) e WHERE @schema@.is_standing(e) LIMIT 1),
                         CASE WHEN NOT EXISTS (SELECT FROM @schema@.rollback_operations(@schema@.chain_family(h.run_id)) o
-                                              WHERE @schema@.is_notice(o.tool_name, o.declaration)) THEN 'has sent no notice and' END)
+                                              WHERE @schema@.is_notice(o.tool_name, o.declaration))
+                             THEN @schema@.reason('hook_sent_no_notice', v_hook) END)
         INTO v_why FROM @schema@.agent_runs h
-        WHERE h.run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = @schema@.hook_task_id(v_run))
+        WHERE h.run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = v_hook)
           AND h.status NOT IN ('pending', 'running');
         IF NOT FOUND OR v_why IS NOT NULL THEN
-            RETURN format('the failure hook %s %s may undo work that this retry would reuse; retry with --allow-after-hook '
-                          'if it does not, or with --fresh to repeat everything', @schema@.hook_task_id(v_run), coalesce(v_why, 'has not ended and'));
+            RETURN coalesce(v_why, @schema@.reason('hook_is_open', v_hook));
         END IF;
     END LOOP;
     RETURN NULL;
