@@ -82,6 +82,7 @@ CREATE OR REPLACE FUNCTION @schema@.write_endings(t timestamptz, p_actions @sche
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_closed record;
+    v_slots  jsonb;
 BEGIN
     o_followups := false;
     IF num_nonnulls(VARIADIC p_cancel) > 0 THEN
@@ -97,6 +98,10 @@ BEGIN
     END IF;
     IF p_actions.holders IS NOT NULL THEN
         o_next_of_key := @schema@.hand_over_keys(t, p_actions.holders);
+    END IF;
+    IF p_actions.linked IS NOT NULL THEN
+        v_slots := @schema@.hand_over_slots(ARRAY(SELECT p_run_ids[n] FROM unnest(p_actions.linked) n));
+        o_next_of_key := coalesce(o_next_of_key || v_slots, o_next_of_key, v_slots);
     END IF;
     o_followups := @schema@.commit_endings(t, p_actions.ended, p_runs, p_commit_ids, p_actions.endings, p_outputs,
                                            p_next, p_has_open) OR o_followups;

@@ -8,14 +8,11 @@ DECLARE
 BEGIN
     WITH unwaited AS (DELETE FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)),
     freed AS (UPDATE @schema@.keyed_runs k
-              SET state = CASE WHEN (SELECT l.owner IS NULL AND l.lingering IS NULL FROM @schema@.worker_leases l WHERE l.run_id = k.run_id)
-                                    AND NOT EXISTS (SELECT FROM @schema@.child_runs c WHERE c.parent_run_id = k.run_id OFFSET 0)
-                                    AND (SELECT CASE WHEN r.status = 'succeeded' THEN true
-                                                     WHEN @schema@.is_wide_family(r.run_id) THEN false
-                                                     ELSE NOT @schema@.any_has_undos(@schema@.chain_family(r.run_id)) END
-                                         FROM @schema@.agent_runs r WHERE r.run_id = k.run_id)
-                               THEN 'ended' ELSE 'stopping' END
-              WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key),
+              SET state = CASE WHEN @schema@.frees_slot_at_once(k.run_id) THEN 'ended' ELSE 'stopping' END
+              WHERE k.run_id = ANY (p_run_ids) -- except those that hand_over_slots() has dealt with
+                AND (k.state || '' <> 'ended'
+                     OR (SELECT r.status <> 'succeeded' FROM @schema@.agent_runs r WHERE r.run_id = k.run_id))
+              RETURNING k.tenant_id, k.key),
     flowing AS (SELECT f.run_id, f.state FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_run_ids) AND f.state NOT IN ('sharing', 'ended')),
     failed AS (SELECT r.run_id FROM @schema@.agent_runs r
                WHERE r.run_id = ANY (ARRAY(SELECT f.run_id FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_run_ids))) AND r.status <> 'succeeded'),
