@@ -115,7 +115,13 @@ WORKLOADS = {
     "op-csv": Workload(do.labelled("op", "search", "--csv"), 100, "calls", like="op-search", prepare=PAID),
     "api-ledger": Workload(do.api_pages("ledger"), 100, "calls", like="api-list", prepare=PAID),
     "api-get": Workload(do.get_results, 20, prepare=FINISHED),
-    "api-results": Workload(do.stored_results, 20, like="api-get", prepare=FINISHED),
+    "api-results": Workload(
+        do.stored_results,
+        20,
+        like="api-get",
+        reason="it makes three requests: for the run, its result and the token's role",
+        prepare=FINISHED,
+    ),
     "list-steps": Workload(do.of_task("steps"), 100, "steps", prepare=long_run("pages")),
     "show": Workload(do.of_task("show"), 100, "calls", prepare=MANY_CALLS),
     "console-run": Workload(
@@ -129,18 +135,23 @@ WORKLOADS = {
     # Reading beside stored runs.
     "console-overview": beside_history(do.page("status?quick=true&findings=true", "activity?window=900"), GROUPS),
     "console-runs": beside_history(
-        do.page("runs", "runs?status=failed", "runs?handler=pays", "runs?label=customer=c7")
+        do.page("runs", "runs?status=failed", "runs?handler=pays", "runs?label=customer=c7"),
+        "no index has the handler, so that filter reads runs until its page is full",
     ),
     "console-search": beside_history(
         do.page("runs?search=t0-7"), "no index has parts of IDs, so it reads runs up to a limit"
     ),
     "console-failures": beside_history(do.page("failures"), GROUPS),
-    "console-incidents": beside_history(do.page("outages", "operations", "approvals")),
+    "console-incidents": beside_history(
+        do.page("outages", "operations", "approvals"), "only the larger history fills its pages"
+    ),
     "console-ledger": beside_history(
         do.page("ledger", "ledger?tool=charge&label=customer=c7", "ledger?status=unknown")
     ),
     "console-queues": beside_history(do.page("queues", "handlers", "tools")),
-    "metrics": replace(beside_history(do.scrape, reads=1), prepare=do.before_scrape),
+    "metrics": replace(
+        beside_history(do.scrape, "it examines a sample of the failing runs", reads=1), prepare=do.before_scrape
+    ),
     "status": beside_history(do.command("status"), GROUPS, reads=1),
     # Agents. The framework alone runs in one step.
     "agent-alone": Workload(long_run("framework"), 10, "turns", app="agents", scales=False),
