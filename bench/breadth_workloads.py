@@ -106,7 +106,9 @@ WORKLOADS = {
     "retry": Workload(do.retry_records, 100, prepare=FAILED),
     "bulk-retry": Workload(do.bulk("retry", 2), 100, like="retry", prepare=FAILED),
     "cancel": Workload(do.cancel_records, 100, prepare=WAITING),
-    "bulk-cancel": Workload(do.bulk("cancel", 1), 100, like="cancel", prepare=WAITING),
+    "bulk-cancel": Workload(
+        do.bulk("cancel", 1), 100, like="cancel", reason="it lists its runs, and the undos of each", prepare=WAITING
+    ),
     "bulk-erase": Workload(do.bulk_erase, 30, like="retry", prepare=FINISHED),
     "list": Workload(do.by_label("list"), 100, prepare=FINISHED),
     "export": Workload(do.labelled("export"), 100, like="list", prepare=FINISHED),

@@ -1,6 +1,6 @@
 """Seconds that `failover recover` takes for N lost runs with one call each: recovery_scale.py HOLDFAST N...
 
-The claims and results are written to Kafka directly, so the pods' replay is not included; recovery.py measures that.
+The claims and results are written to Kafka directly, so the pods' replay is not included.
 """
 
 # mypy: allow-untyped-calls
