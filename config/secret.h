@@ -12,4 +12,8 @@ const char *config_secret_file(const struct config *cfg, const char *section, co
 // `file` is NULL, unreadable, not text or empty, as during a rotation: keep the previous value.
 MUST_CHECK char *config_secret_read(const char *file);
 
+// The same for a caller that keeps no value: if `file` cannot be used, it returns the last contents
+// that this process has read, and logs a warning. NULL if there are none. The result is in `arena`.
+const char *config_secret_latest(struct arena *arena, const char *file);
+
 #endif

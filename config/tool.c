@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "config/config_int.h"
+#include "config/secret.h"
 
 enum { MAX_CLAIM_MS = 600000 }; // control.max_claim_ttl_ms
 enum { SEND_MARGIN_MS = 1000 }; // a call that is claimed at SIGTERM has yet to be sent
@@ -34,9 +35,8 @@ void config_tool_defaults(struct loading *l, struct config_tool *tool)
 
 const char *config_tool_credential(const struct config_tool *tool, struct arena *arena)
 {
-    const char *now =
-        tool->credential_file[0] != '\0' ? config_slurp(arena, tool->credential_file) : NULL;
-    return now != NULL && now[0] != '\0' ? now : tool->credential;
+    const char *now = config_secret_latest(arena, tool->credential_file);
+    return now != NULL ? now : tool->credential;
 }
 
 bool config_tool_succeeds_when_found(const struct config_tool *tool)

@@ -70,9 +70,8 @@ static const char *escaped(struct span text, struct arena *arena)
 /* A secret from a file is read again, because it may have been rotated. */
 static const char *secret(const struct fetch *f, const char *option, const char *configured)
 {
-    char *current = config_secret_read(config_secret_file(f->cfg, "schema_registry", option));
-    if (current != NULL)
-        arena_defer(f->arena, free, current);
+    const char *current =
+        config_secret_latest(f->arena, config_secret_file(f->cfg, "schema_registry", option));
     return current != NULL ? current : configured;
 }
 

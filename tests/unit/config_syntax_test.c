@@ -157,6 +157,26 @@ static void secret_files(void **state)
     }
 }
 
+static void a_damaged_secret_file_keeps_the_latest_secret(void **state)
+{
+    (void)state;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+    int fd = memfd_create("secret", 0);
+    assert_int_equal(write(fd, "old", 3), 3);
+    struct span file = span_of(arena_printf(
+        arena, "[tool.t]\nurl = https://example.com\ncredential_file = /proc/self/fd/%d", fd));
+    struct config *cfg CLEANUP(config_drop) = load(file, &errors);
+    const char *const steps[][2] = {{"new", "new"}, {"\xFC", "new"}, {"", "new"}, {"3rd", "3rd"}};
+    for (size_t i = 0; i < COUNT_OF(steps); i++) {
+        assert_int_equal(ftruncate(fd, 0), 0);
+        assert_int_equal(pwrite(fd, steps[i][0], strlen(steps[i][0]), 0), strlen(steps[i][0]));
+        assert_string_equal(config_tool_credential(&cfg->tools[0], arena), steps[i][1]);
+    }
+    close(fd);
+    assert_string_equal(config_tool_credential(&cfg->tools[0], arena), "3rd");
+}
+
 static void limits(void **state)
 {
     (void)state;
@@ -183,6 +203,7 @@ int main(void)
         cmocka_unit_test(long_values_survive_printing),
         cmocka_unit_test(encodings),
         cmocka_unit_test(secret_files),
+        cmocka_unit_test(a_damaged_secret_file_keeps_the_latest_secret),
         cmocka_unit_test(limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
