@@ -70,6 +70,14 @@ static bool names_an_effect(const char *option, struct span word, const struct j
     return false;
 }
 
+static bool option_has(const struct json_value *request, const char *option, struct span word)
+{
+    for (struct json_iter it = json_iter(json_get(request, option)); json_next(&it);)
+        if (it.index < DECISIONS_MAX && span_eq(json_text(it.value), word))
+            return true;
+    return false;
+}
+
 const char *retry_decision_problem(const struct json_value *request,
                                    const struct json_value *preview, struct arena *arena)
 {
@@ -79,11 +87,16 @@ const char *retry_decision_problem(const struct json_value *request,
             if (it.index >= DECISIONS_MAX || word.n == 0 || word.n > DECISION_BYTES)
                 return arena_printf(arena, "%s takes up to %d names of 1 to %d bytes", options[i],
                                     DECISIONS_MAX, DECISION_BYTES);
+            for (size_t earlier = 0; earlier < i; earlier++)
+                if (option_has(request, options[earlier], word))
+                    return arena_printf(arena, "\"%s\" is named by both %s and %s; choose one",
+                                        word.p, options[earlier], options[i]);
             if (!json_bool(json_get(request, "in_bulk")) &&
                 !names_an_effect(options[i], word, preview))
                 return arena_printf(
                     arena,
-                    "%s \"%s\" names no effect that stands after the cut; --from moves the cut",
+                    "%s \"%s\" names no effect that stands after the cut; --dry-run lists the "
+                    "names, a signal is signal:NAME, and --from moves the cut",
                     options[i], word.p);
         }
     for (struct json_iter it = json_iter(json_get(preview, "reused")); json_next(&it);)

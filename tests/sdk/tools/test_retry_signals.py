@@ -97,6 +97,8 @@ def test_the_command_and_a_record_agree(request, tmp_path):
         for case in AFTER_CUT:
             start = CASES[case][2]
             assert "--reuse signal:go" in pod.cli("retry", case, *["--from", start] * bool(start)).stdout, case
+        both = pod.cli("retry", "after-the-failure", "--reuse", "signal:go", "--leave", "signal:go")
+        assert "named by both reuse and leave" in both.stderr
         assert pod.cli("retry", "before-the-named-step", "--from", "quote").returncode == 0
 
         pod.cluster.produce("tasks", "x", {"type": "retry", "task_id": "after-the-failure", "reuse_signals": ["go"]})
