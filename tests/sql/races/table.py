@@ -70,7 +70,7 @@ ELSEWHERE = {
     "signal_or_start": "workflow/test_keyed_events.py", "store_events": "workflow/test_keyed_events.py: no run's rows",
     "expire_events": "workflow/test_keyed_events.py: no run's rows", "admin_events": "reads",
     "admin_signals": "reads", "mailbox_stats": "reads", "admin_move_signals": "workflow/test_mailbox.py",
-    "step_history": "reads", "intake_report": "workflow/test_intake.py",
+    "step_history": "reads", "retry_journals": "reads", "intake_report": "workflow/test_intake.py",
     "run_updates": "never waits for a row; effects/test_live.py races it against record_result",
     "take_notices": "touches only its caller's notices",
     "admin_open_runs": "reads", "admin_histories": "reads", "build_report": "never waits for a run's rows",
