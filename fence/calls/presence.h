@@ -1,4 +1,5 @@
-/* Detection of dead pods by their closed connection (schemas/sql/functions/background/presence.sql).
+/* Detection of dead pods by their closed connection
+ * (schemas/sql/functions/background/presence.sql).
  *
  * Threads, errors and ownership are those of the verbs in fence.h. Every call can be repeated. */
 #ifndef HOLDFAST_FENCE_CALLS_PRESENCE_H
