@@ -93,7 +93,8 @@ END $$;
 -- Every later run that has started counts. So that the runs of an outage can be retried in order, those that are being retried, or
 -- are not after p_followed_by, count only for effects that their retries would adopt and this run would still have.
 -- p_repeats: the run does not adopt its earlier calls.
-CREATE OR REPLACE FUNCTION @schema@.why_superseded(p_run_id uuid, p_repeats boolean, p_followed_by uuid, p_keys uuid[] DEFAULT NULL) RETURNS jsonb
+CREATE OR REPLACE FUNCTION @schema@.why_superseded(p_run_id uuid, p_repeats boolean, p_followed_by uuid,
+    p_keys uuid[] DEFAULT NULL) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     f       @schema@.flow_runs;
@@ -152,7 +153,8 @@ END $$;
 
 -- superseded_refusal: as why_superseded(), before the retry of this run is created. The retry of a merged run may only collect a
 -- result, so it is not refused. assign_keys() checks every retry again, under the lock of flow_apply().
-CREATE OR REPLACE FUNCTION @schema@.superseded_refusal(p_run_id uuid, p_repeats boolean, p_followed_by uuid DEFAULT NULL) RETURNS jsonb
+CREATE OR REPLACE FUNCTION @schema@.superseded_refusal(p_run_id uuid, p_repeats boolean,
+    p_followed_by uuid DEFAULT NULL) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT @schema@.why_superseded(p_run_id, p_repeats, p_followed_by) FROM @schema@.flow_runs f

@@ -137,7 +137,7 @@ LANGUAGE sql STABLE AS $$
                 ELSE o.undo IS NOT NULL AND @schema@.is_to_be_undone(o) END
 $$;
 
--- rollback_obstacle: why the rollback of these chains must wait, or NULL. Returns {reason} and the subject of that reason:
+-- rollback_obstacle: why the rollback of these chains must wait, or NULL. Returns {reason} and its subject:
 --   open_task, executing_step, interrupted_step   task_id
 --   gate                                          nothing
 --   open_operations                               operation_ids

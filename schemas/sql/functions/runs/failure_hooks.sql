@@ -124,7 +124,8 @@ BEGIN
                                               WHERE @schema@.is_notice(o.tool_name, o.declaration))
                              THEN @schema@.reason('hook_sent_no_notice', v_hook) END)
         INTO v_why FROM @schema@.agent_runs h
-        WHERE h.run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = v_hook)
+        WHERE h.run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k
+                          WHERE k.tenant_id = r.tenant_id AND k.task_id = v_hook)
           AND h.status NOT IN ('pending', 'running');
         IF NOT FOUND OR v_why IS NOT NULL THEN
             RETURN coalesce(v_why, @schema@.reason('hook_is_open', v_hook));
