@@ -107,7 +107,8 @@ BEGIN
              CROSS JOIN LATERAL (SELECT @schema@.counted_on_by(o) OFFSET 0) AS u(run_id)
              CROSS JOIN LATERAL (SELECT s.step, @schema@.operation_key(r.tenant_id, r.run_id, s.step, o.effect_version)
                                    FROM @schema@.compensation_step(o, i.kind) AS s(step) OFFSET 0) AS n(step, name)
-              LEFT JOIN @schema@.tool_operations e ON e.operation_id = n.name) d;
+              LEFT JOIN @schema@.tool_operations e ON e.operation_id = n.name
+            OFFSET 0) d; -- or each use of d.why would decide again
 
     INSERT INTO @schema@.operation_evidence (at, operation_id, epoch, kind, detail)
     SELECT t, o.operation_id, l.epoch, 'undone_by',

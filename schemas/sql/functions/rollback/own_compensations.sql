@@ -30,12 +30,16 @@ DECLARE
     v_rollback  uuid := @schema@.choosing_rollback(o);
     v_tool      text := o.declaration ->> 'compensate_tool';
     v_planned   boolean := @schema@.has_planned_cleanups(v_rollback, v_tool);
-    v_began     timestamptz := @schema@.effect_time(o);
     v_kind      text := coalesce(@schema@.request_kind(p_digest), CASE WHEN p_late THEN 'late call' ELSE 'call' END);
     v_unplanned text[] := @schema@.own_calls(v_rollback, v_tool);
+    v_began     timestamptz;
     v_id        text;
     v_own       @schema@.tool_operations;
 BEGIN
+    IF NOT v_planned AND v_unplanned = '{}' THEN
+        RETURN NULL;
+    END IF;
+    v_began := @schema@.effect_time(o);
     FOR v_id IN
         SELECT cleanup.id FROM @schema@.later_cleanups(v_rollback, v_tool, v_kind, v_began) AS cleanup(id)
         WHERE v_planned
