@@ -77,7 +77,13 @@ BEGIN
     END IF;
     IF num_nonnulls(VARIADIC p_notes) > 0 THEN
         PERFORM @schema@.apply_notes(t, p_run_ids[k.n], p_notes[k.n], p_outputs[k.n])
-        FROM unnest(p_ok) AS k(n) WHERE p_notes[k.n] <> '{"replays": true}';
+        FROM unnest(p_ok) AS k(n)
+        WHERE CASE p_notes[k.n]
+              -- Every saga ends with this note, but it concerns only the undos of steps.
+              WHEN '{"function_ended": true}' THEN EXISTS (
+                  SELECT FROM @schema@.rollback_entries(p_runs[k.n].first_run_id, 'holdfast.undo') undo_op
+                  WHERE @schema@.is_step_undo(undo_op))
+              ELSE p_notes[k.n] <> '{"replays": true}' END;
     END IF;
     IF cardinality(p_e_item) > 0 THEN
         PERFORM @schema@.emit_events(t, ARRAY(
