@@ -7,6 +7,7 @@ static void print_letter(void *opaque, const struct json_value *v, struct span n
 {
     (void)opaque, (void)note;
     char at[CLOCK_TEXT_SIZE];
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     text_addf(&t, "%lld:%-6lld ", field_integer(v, "partition"), field_integer(v, "offset"));
     text_addf(&t, "%.19s  ",
@@ -18,14 +19,15 @@ static void print_letter(void *opaque, const struct json_value *v, struct span n
         text_addf(&t, "/%lld/%lld", field_integer(v, "original_partition"),
                   field_integer(v, "original_offset"));
     text_addf(&t, "  %-18s ", field_text(v, "reason"));
-    text_add_json(&t, json_text(json_get(v, "detail")));
+    text_add_str(&t, field_line(v, "detail", arena));
     if (field_integer(v, "rejected_replays") > 0)
         text_addf(&t, " (rejected replays: %lld)", field_integer(v, "rejected_replays"));
     if (json_is(json_get(v, "replayed_at"), JSON_STRING))
         text_addf(&t, " (replayed)");
     if (json_is(json_get(v, "dismissed_at"), JSON_STRING))
         text_addf(&t, " (dismissed)");
-    printf("%s (%lld bytes)\n", t.p, field_integer(v, "bytes"));
+    print_safely(stdout, t.p);
+    printf(" (%lld bytes)\n", field_integer(v, "bytes"));
 }
 
 int command_dlq_list(struct invocation *inv)

@@ -42,6 +42,7 @@ def test_a_rejected_replay_replaces_its_entry(stack):
     stack.await_run("misspelled", "succeeded")
     assert entry(stack, "misspelled", 2)["replayed_at"]
     listing = ("dlq", "list", "--search", "misspelled")
+    assert newest["detail"] in stack.cli(*listing).stdout, "the text has no JSON escapes"
     assert "(replayed) (" in stack.cli(*listing).stdout and "(dismissed)" not in stack.cli(*listing).stdout
     stack.cli("dlq", "dismiss", newest["id"], "-r", "test")
     assert entry(stack, "misspelled", 2)["dismissed_at"] and "(dismissed)" in stack.cli(*listing).stdout
