@@ -199,11 +199,20 @@ static bool read_type(const struct json_value *root, struct arena *arena, enum m
                           near ? "\"?" : source_advice(root));
 }
 
+/* Without one of these, a retry would do something else than its sender meant. */
+static bool is_operator_option(struct span name)
+{
+    return span_eq_text(name, "from") || span_eq_text(name, "reuse") ||
+           span_eq_text(name, "leave") || span_eq_text(name, "undo");
+}
+
 static bool refuse_field(const struct json_value *root, struct span name, enum message_type type,
                          struct arena *arena, struct reject *ret_reject)
 {
     const char *advice = source_advice(root);
-    if (*advice == '\0' && message_field(name) == NULL) {
+    if (type == MESSAGE_RETRY && is_operator_option(name)) {
+        advice = "; use holdfast retry or the API for this option";
+    } else if (*advice == '\0' && message_field(name) == NULL) {
         const char *near = message_nearest_field(name, type);
         advice = near != NULL ? arena_printf(arena, "; did you mean \"%s\"?", near)
                               : "; remove it or set ingest.ignore_unknown_fields";

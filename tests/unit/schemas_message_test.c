@@ -366,6 +366,8 @@ static void sentences_help(void **state)
          "\"type\" must be submit, cancel, retry, signal or signal_or_start; did you mean \"cancel\"?"},
         {"{\"task_id\":\"t\",\"handler\":\"h\",\"zzzzzz\":3}",
          "a submission has no field \"zzzzzz\"; remove it or set ingest.ignore_unknown_fields"},
+        {"{\"type\":\"retry\",\"task_id\":\"t\",\"from\":\"ship\"}",
+         "a retry has no field \"from\"; use holdfast retry or the API for this option"},
         {"{\"task_id\":\"t\",\"handler\":\"a/b\"}",
          "\"handler\" contains '/' at position 2; use only A-Z a-z 0-9 _ . : -"},
         {"{\"order\":7}", "a submission has no field \"order\"; to run a handler for business "
