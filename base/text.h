@@ -48,7 +48,7 @@ MUST_CHECK char *text_take(struct text *t); /* the caller frees it; never NULL *
 /* Never absent: an empty buffer is the empty span. Borrowed until the next change. */
 static inline struct span text_span(const struct text *t)
 {
-    return (struct span){t->p ? t->p : "", t->n};
+    return t->p ? (struct span){t->p, t->n} : (struct span){"", 0};
 }
 
 #endif

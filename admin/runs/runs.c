@@ -158,6 +158,7 @@ static const char *const verbs[] = {
 static struct admin_reply bulk_filter(struct admin *a, enum bulk_action action,
                                       const struct json_value *request)
 {
+    CHECK(action <= BULK_SKIP);
     const struct json_value *query = json_get(request, "filter");
     bool failing = selects_failing(query), skips_stopped = action == BULK_SKIP && !failing;
     if (json_bool(json_get(request, "split")) && !failing)

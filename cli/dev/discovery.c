@@ -107,8 +107,9 @@ void discovery_close(const struct discovery *d)
     DIR *sockets = d->own_folder ? opendir(d->sockets) : NULL;
     if (sockets == NULL)
         return;
-    for (const struct dirent *entry; (entry = readdir(sockets)) != NULL;)
-        (void)unlinkat(dirfd(sockets), entry->d_name, 0);
+    int fd = dirfd(sockets);
+    for (const struct dirent *entry; fd >= 0 && (entry = readdir(sockets)) != NULL;)
+        (void)unlinkat(fd, entry->d_name, 0);
     closedir(sockets);
     (void)rmdir(d->sockets);
 }

@@ -105,7 +105,7 @@ static void read_sampler(struct otlp_settings *s)
     static const char prefix[] = "parentbased_";
     const char *name = get("OTEL_TRACES_SAMPLER");
     s->ratio = 1;
-    s->parent_based = strncasecmp(name, prefix, strlen(prefix)) == 0;
+    s->parent_based = *name != '\0' && strncasecmp(name, prefix, strlen(prefix)) == 0;
     if (s->parent_based)
         name += strlen(prefix);
     if (strcasecmp(name, "always_off") == 0) {

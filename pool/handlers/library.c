@@ -71,7 +71,7 @@ static void add_digest(const char *path, struct text *digests)
     if (fd < 0)
         return;
     size_t n = fstat(fd, &status) == 0 ? (size_t)status.st_size : 0;
-    void *bytes = mmap(NULL, n, PROT_READ, MAP_PRIVATE, fd, 0);
+    void *bytes = n > 0 ? mmap(NULL, n, PROT_READ, MAP_PRIVATE, fd, 0) : MAP_FAILED;
     if (bytes != MAP_FAILED) {
         struct digest digest = digest_bytes((struct span){bytes, n});
         text_add_str(digests, digest.text);
@@ -83,6 +83,7 @@ static void add_digest(const char *path, struct text *digests)
 /* A memory file also works where anonymous memory may not become executable. */
 static bool replace_pages(char *start, size_t n, int protection)
 {
+    CHECK(n > 0);
     int fd = (int)syscall(SYS_memfd_create, "plugin", MFD_CLOEXEC);
     bool copied = fd >= 0;
     for (size_t done = 0; copied && done < n;) {
@@ -92,9 +93,11 @@ static bool replace_pages(char *start, size_t n, int protection)
         done += copied ? (size_t)written : 0;
     }
     /* Map it elsewhere first, because a refused MAP_FIXED may leave a hole. */
+    /* NOLINTBEGIN(clang-analyzer-security.MmapWriteExec): the loader chose this protection */
     void *trial = copied ? mmap(NULL, n, protection, MAP_PRIVATE, fd, 0) : MAP_FAILED;
     bool replaced = trial != MAP_FAILED && munmap(trial, n) == 0 &&
                     mmap(start, n, protection, MAP_PRIVATE | MAP_FIXED, fd, 0) != MAP_FAILED;
+    /* NOLINTEND(clang-analyzer-security.MmapWriteExec) */
     int error = errno;
     if (fd >= 0)
         (void)close(fd);

@@ -76,6 +76,7 @@ static const struct config_waiting_source *find_waiting(const struct check *c,
     const struct config_waiting_source *first = NULL;
     for (size_t i = 0; i < c->cfg->n_sources; i++) {
         const struct config_topic_source *source = &c->cfg->sources[i];
+        CHECK(source->topic != NULL);
         bool starts = source->action == ACTION_START || source->action == ACTION_SIGNAL_OR_START;
         int64_t declared_ms = 0;
         if (!starts || *source->start_time != '\0' ||

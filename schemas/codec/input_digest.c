@@ -69,7 +69,7 @@ static void write_pairs(struct canon_out *out, const struct json_value *pairs)
     for (struct json_iter it = json_iter(pairs); json_next(&it);) {
         struct canon_out key = {.arena = out->arena};
         write_value(&key, json_at(it.value, 0));
-        size_t quotes = key.p[0] == '"' ? 1 : 0;
+        size_t quotes = key.n > 0 && key.p[0] == '"' ? 1 : 0;
         members[n++] = (struct member){{key.p + quotes, key.n - 2 * quotes}, json_at(it.value, 1)};
     }
     write_members(out, members, n);

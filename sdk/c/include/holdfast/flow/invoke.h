@@ -198,7 +198,8 @@ HFI_PRIVATE const char *hfi_context_pointer(const char *line)
 
 HFI_API int hf_serve(void (*handler)(struct hf *f), void *state)
 {
-    FILE *out = fdopen(dup(STDOUT_FILENO), "w");
+    int fd = dup(STDOUT_FILENO);
+    FILE *out = fd < 0 ? NULL : fdopen(fd, "w");
     if (out == NULL)
         return EXIT_FAILURE;
     char *line = NULL;
