@@ -101,7 +101,7 @@ SAGAS = (
     recovery("after_success", "a failed retry refunds a finished order",
              "the_retry_of_a_success_is_rolled_back_only_by_an_operator",
              "rollback", " AND NOT @schema@.builds_on_success(ended.run_id)"),
-    Mutant("saga_overlap", "compensation", "a retry executes beside the cancelled run",
+    Mutant("saga_overlap", "compensation", "a retry executes beside the code of the failed run",
            without("executions", "@schema@.may_execute_now(l)", "false"),
-           sql("workflow/test_attempts.py::test_a_retry_waits_until_the_cancelled_run_has_stopped")),
+           sql("runs/test_lingering_runs.py::test_a_retry_waits_for_the_code_of_a_failed_run")),
 )  # fmt: skip

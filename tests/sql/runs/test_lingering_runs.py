@@ -107,6 +107,18 @@ def test_the_next_holder_of_a_key_waits_for_the_code_of_an_ended_run(db, key, en
     assert flow_calls.tasks(started()) == ["a2"]
 
 
+def test_a_retry_waits_for_the_code_of_a_failed_run(db):
+    held = expired(db)
+    [successor] = db.acquire("pod", held.run_id)
+    report(db, held, True)
+    assert db.commit(item(successor, "pod", finish="failed", output={}), dispatcher="d/1")[0].outcome == "ok"
+    [retry] = db.retry(task="t", stop=False)
+    assert (retry.outcome, workflow_calls.claim(db)) == ("created", [])
+    report(db, held, False)
+    db.sql("UPDATE @schema@.followups SET due_at = now()")
+    assert [run.run_id for run in workflow_calls.claim(db)] == [retry.run_id]
+
+
 def test_a_locked_lease_is_left_for_the_next_report(db):
     held, other = expired(db), db.another()
     other.begin()
