@@ -92,11 +92,11 @@ ATTEMPTS = (
     ),
     guard(
         "spawn_attached",
-        "a retry's call is held for the effect of an independent task",
-        "a_spawned_task_does_not_hold_the_same_call",
-        "endings",
-        " OR @schema@.is_spawn(x.declaration)",
-        file="earlier_effects",
+        "an ordered key waits for the call of an independent task",
+        "the_call_of_a_spawned_task_does_not_hold_the_key",
+        "ending_walk",
+        " AND NOT @schema@.is_spawn(o.declaration)",
+        file="ending_walk",
     ),
     guard(
         "child_undos",

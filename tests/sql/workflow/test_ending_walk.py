@@ -30,8 +30,9 @@ def set_page(db):
     db.sql(original)
 
 
-def child(db, parent, step):
-    commit(db, parent, intents=[intent(parent, step, tool="holdfast.task", declaration={"handler": "part"})])
+def child(db, parent, step, **options):
+    declaration = {"handler": "part"} | options
+    commit(db, parent, intents=[intent(parent, step, tool="holdfast.task", declaration=declaration)])
     [run] = workflow_calls.claim(db, handlers=["part"])
     return run
 
@@ -95,6 +96,14 @@ def test_a_call_on_a_later_page_holds_the_key(db, root, set_page, status):
     why = db.one("SELECT @schema@.explain_run(run_id) ->> 'message' FROM @schema@.agent_runs WHERE task_id = 'a1'")
     assert f"operation {sent.operation_id} is unfinished" in why
     answered(db, sent, "succeeded")
+    assert next_tasks(db) == ["a1"]
+
+
+def test_the_call_of_a_spawned_task_does_not_hold_the_key(db, root):
+    spawned = child(db, root, "spawned", detached=True)
+    db.dispatch("d1", effect(db, spawned, "save", {}, None))
+    finish(db, spawned, "failed")
+    finish(db, root, "failed")
     assert next_tasks(db) == ["a1"]
 
 
