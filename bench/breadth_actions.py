@@ -2,6 +2,7 @@
 
 import json
 import re
+import tempfile
 import time
 import urllib.request
 from collections.abc import Callable
@@ -10,6 +11,8 @@ from typing import Any
 import psycopg
 import systems
 from breadth_site import TIMEOUT_S, Trial
+from effects import python_worker
+from stack import wait_until
 
 Action = Callable[[Trial], object]
 ENDED = "status NOT IN ('pending', 'running')"
@@ -64,6 +67,47 @@ def sequence(trial: Trial) -> None:
 def source(trial: Trial) -> None:
     trial.produce(({"task_id": task_id, "cents": 500} for task_id in trial.task_ids()), "orders")
     trial.await_runs(trial.size)
+
+
+def compressed(trial: Trial) -> None:
+    trial.produce(records(trial, "empty"), compression="zstd")
+    trial.await_runs(trial.size)
+
+
+def dead_letters(trial: Trial) -> None:
+    expected = trial.site.topic_size("dead-letters") + trial.size
+    trial.produce(records(trial, "empty", inptu={}))
+    wait_until(lambda: trial.site.topic_size("dead-letters") >= expected, TIMEOUT_S, "the records are rejected")
+
+
+def list_dead_letters(trial: Trial) -> None:
+    if f"{trial.size} shown" not in trial.command("dlq", "list", "--search", trial.name, "--limit", str(trial.size)):
+        raise RuntimeError("dead letters are missing from the list")
+
+
+def keep_runs_open(trial: Trial) -> None:
+    """Adds waiting runs until the installation has `trial.size`."""
+    waiting = trial.site.number("SELECT count(*) FROM holdfast.agent_runs WHERE status = 'running'")
+    if missing := trial.size - int(waiting):
+        backlog("awaits_shipping", until="wait_signal IS NOT NULL")(trial.site.trial(missing))
+
+
+def replay(trial: Trial) -> None:
+    trial.command("replay", "--set", f"worker.app.command={python_worker().replace('effects_app', 'breadth_app')}")
+
+
+def many_handlers(trial: Trial) -> None:
+    """Starts another pod with that many handlers, which executes a run of every hundredth."""
+    names = trial.task_ids()
+    with tempfile.NamedTemporaryFile("w", suffix=".conf") as config:
+        config.writelines(f"[handler.{name}]\nkind = command\ncommand = true\n" for name in names)
+        config.flush()
+        argv = trial.site.deployment.argv("run", "--config", config.name, settings={"admin.listen": ""})
+        with systems.process(*argv):
+            registered = "SELECT count(*) FROM holdfast.registry WHERE starts_with(name, %s)"
+            trial.await_count(trial.size, registered, trial.name)
+            trial.produce(trial.record(name, name) for name in names[::100])
+            trial.await_runs(len(names[::100]))
 
 
 def signals(trial: Trial) -> None:

@@ -23,8 +23,8 @@ import psycopg
 import stack as servers
 import systems
 import usage
-from confluent_kafka import Producer
-from confluent_kafka.admin import AdminClient
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, OffsetSpec  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
 from deployment import Deployment, execute
 
@@ -47,7 +47,8 @@ class Site:
     groups: dict[str, list[int]]
     api: str
     admin: str
-    producer: Producer
+    producers: dict[str, Producer]  # by compression
+    kafka: AdminClient
     cleanup: contextlib.ExitStack
     numbers: Iterator[int] = field(default_factory=itertools.count)
     drivers: dict[str, subprocess.Popen[str]] = field(default_factory=dict)
@@ -66,6 +67,12 @@ class Site:
     def number(self, query: str, *parameters: object) -> float:
         [(value,)] = self.db.execute(query.encode(), parameters or None)
         return float(value)
+
+    def topic_size(self, name: str) -> int:
+        topic = self.deployment.topic(name)
+        partitions = self.kafka.list_topics(topic, TIMEOUT_S).topics[topic].partitions
+        ends = self.kafka.list_offsets({TopicPartition(topic, number): OffsetSpec.latest() for number in partitions})
+        return sum(end.result(TIMEOUT_S).offset for end in ends.values())
 
     def totals(self) -> Figures:
         cpu = usage.cpu_seconds(self.groups | {"own": [self.db.info.backend_pid]})
@@ -109,12 +116,13 @@ class Trial:
     def record(self, task_id: str, handler: str, **fields: object) -> dict[str, Any]:
         return {"task_id": task_id, "handler": handler, "labels": {"trial": self.name}} | fields
 
-    def produce(self, records: Iterable[dict[str, Any]], topic: str = "tasks") -> None:
+    def produce(self, records: Iterable[dict[str, Any]], topic: str = "tasks", compression: str = "none") -> None:
         """A record's Kafka key is the field `key` of its input, or else its task ID."""
+        producer = self.site.producers[compression]
         for record in records:
             key = record.get("input", {}).get("key") or record["task_id"]
-            self.site.producer.produce(self.site.deployment.topic(topic), json.dumps(record), key)
-        if self.site.producer.flush(TIMEOUT_S):
+            producer.produce(self.site.deployment.topic(topic), json.dumps(record), key)
+        if producer.flush(TIMEOUT_S):
             raise RuntimeError("Kafka has not acknowledged the records")
 
     def await_runs(self, count: int, condition: str = "status = 'succeeded'", every: float = 0.05) -> None:
@@ -219,9 +227,12 @@ def installation(stack: Any, app: str, options: dict[str, str]) -> Iterator[Site
         deployment.install(pod_settings)
         pod = cleanup.enter_context(systems.process(*deployment.argv("run", settings=pod_settings)))
         server = cleanup.enter_context(systems.process(*deployment.argv("serve")))
-        producer = cleanup.enter_context(Producer(kafka | {"partitioner": "murmur2_random"}))
+        producers = {
+            name: cleanup.enter_context(Producer(kafka | {"partitioner": "murmur2_random", "compression.type": name}))
+            for name in ("none", "zstd")
+        }
         groups = {"postgres": [stack.pg.process.pid], "pod": [pod.pid], "api": [server.pid], "client": []}
-        site = Site(deployment, db, groups, f"http://{api}", f"http://{admin}", producer, cleanup)
+        site = Site(deployment, db, groups, f"http://{api}", f"http://{admin}", producers, creator, cleanup)
         registered = "SELECT count(*) FROM holdfast.registry WHERE kind = 'handler' AND name <> 'plan'"
         servers.wait_until(lambda: site.number(registered), TIMEOUT_S, "the pod registers its handlers")
         yield site

@@ -40,6 +40,8 @@ LARGE = "× 100 kB"
 WORKLOADS = {
     # Submitting.
     "kafka": Workload(FINISHED, 300),
+    "kafka-zstd": Workload(do.compressed, 300, like="kafka"),
+    "dead-letters": Workload(do.dead_letters, 100, "records", like="kafka"),
     "source": Workload(do.source, 300, like="kafka"),
     "submit": Workload(do.submit_file, 300, like="kafka"),
     "enqueue": Workload(do.enqueue, 300, like="kafka"),
@@ -134,6 +136,10 @@ WORKLOADS = {
         prepare=MANY_CALLS,
         reads=PAGE_LOADS,
     ),
+    "dlq-list": Workload(do.list_dead_letters, 100, "records", like="list", prepare=do.dead_letters),
+    # These two leave open runs and handlers behind, so they come last in their installation.
+    "replay": Workload(do.replay, 100, like="call", prepare=do.keep_runs_open),
+    "handlers": Workload(do.many_handlers, 999, "handlers", scales=False),
     # Reading beside stored runs.
     "console-overview": beside_history(do.page("status?quick=true&findings=true", "activity?window=900"), GROUPS),
     "console-runs": beside_history(

@@ -114,6 +114,12 @@ async def approved(ctx: Context, given: Input) -> None:
 
 
 @app.task
+async def awaits_shipping(ctx: Context, given: Input) -> None:
+    await ctx.call("charge", charge, given["customer"], 500)
+    await ctx.signal("shipped")
+
+
+@app.task
 async def rolls_back(ctx: Context, given: Input) -> None:
     await ctx.call("charge", charge, given["customer"], 500, undo=Undo(refund, given["customer"]))
     await ctx.rollback()
