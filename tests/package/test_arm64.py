@@ -60,11 +60,14 @@ def system_root():
 
 def cross_compile():
     """Returns the command that runs the server."""
-    compiler, emulator = tool(f"{TRIPLET}-gcc"), tool("qemu-aarch64")
+    tool(f"{TRIPLET}-gcc")  # too old for C23, but its package has the linker and libgcc
+    compiler, emulator = tool("clang-22"), tool("qemu-aarch64")
     root, build = system_root(), ROOT / "build/arm64"
     options = {
         "CMAKE_BUILD_TYPE": "Debug",
         "CMAKE_C_COMPILER": compiler,
+        "CMAKE_C_COMPILER_EXTERNAL_TOOLCHAIN": "/usr",
+        "CMAKE_C_COMPILER_TARGET": TRIPLET,
         "CMAKE_C_FLAGS_DEBUG": "-g0 -Dyyjson_inline=inline",  # compiles faster
         "CMAKE_EXE_LINKER_FLAGS": f"-Wl,-rpath-link,{root}/usr/lib/{TRIPLET}:{root}/lib/{TRIPLET}",
         "CMAKE_SYSROOT": root,
