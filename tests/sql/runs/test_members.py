@@ -34,7 +34,7 @@ def test_members_and_new_databases(db):
     assert ask(db) == (False, [])
 
 
-@pytest.mark.parametrize("use", ["pod", "operator", "earlier release"])
+@pytest.mark.parametrize("use", ["pod", "operator", "earlier release", "recovery"])
 def test_a_database_is_new_until_it_is_used(db, use):
     [run] = db.submit(task="enqueued", source="sql")
     assert call(db, "installation") == {"id": None, "is_new": True}
@@ -42,6 +42,8 @@ def test_a_database_is_new_until_it_is_used(db, use):
         call(db, "failover_topics", pod="p", prefix="shop.")
     elif use == "operator":
         call(db, "accept_cluster", cluster="c", prefix="shop.")
+    elif use == "recovery":
+        db.sql("INSERT INTO @schema@.lost_runs (run_id, tenant_id) VALUES (gen_random_uuid(), 'default')")
     else:
         db.acquire("test/1", run.run_id)
     assert not call(db, "installation")["is_new"]

@@ -11,8 +11,11 @@ SET lock_timeout = '2s'
 AS $$
 BEGIN
     PERFORM @schema@.read_committed('installation'), p_query;
-    -- Releases before 0.6.0 recorded no prefix, but a database that has had an event has been used.
+    -- Releases before 0.6.0 recorded no prefix, but a database that has had an event has been used. So has a backup
+    -- from before its first event, once a recovery has found its lost runs in Kafka.
     RETURN QUERY
-    SELECT jsonb_build_object('id', v.installation_id, 'is_new', v.topics_prefix IS NULL AND NOT events.is_called)
+    SELECT jsonb_build_object('id', v.installation_id,
+                              'is_new', v.topics_prefix IS NULL AND NOT events.is_called
+                                        AND NOT EXISTS (SELECT FROM @schema@.lost_runs))
     FROM @schema@.recovery v, @schema@.outbox_seq events WHERE v.the_one;
 END $$;
