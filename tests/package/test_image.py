@@ -120,7 +120,10 @@ def test_scripts_deps_finds_its_packages(tmp_path):
     """Simulates the installation, which would take minutes, and really fetches promtool."""
     rootfs.require()
     user, mounts = rootfs.system("trixie"), {"/src/scripts": ROOT / "scripts"}
-    script = "cp -R /src/scripts . && scripts/deps --full"
+    # Debian does not have the toolchains, and scripts/deps first checks their versions.
+    script = """cp -R /src/scripts . && mkdir tools && echo 99 >.python-version || exit
+        for tool in gcc cmake python3 java mvn node go; do echo 'echo 99' >tools/$tool; done
+        chmod +x tools/* && PATH=$PWD/tools:$PATH scripts/deps --full"""
     advice = run(*user.command(tmp_path, ["sh", "-c", script], mounts=mounts), code=2)
     script = f"""{advice.splitlines()[-1]} --simulate || exit
         source <(sed -n '/^install_promtool()/,/^}}/p' scripts/deps)
