@@ -55,6 +55,7 @@ def host_node():
     return {"/opt/node/node": node, "/opt/npm": npm.parents[1]}
 
 
+NODE_LIBRARY = "libatomic1"  # which a minimal Debian lacks
 WITH_NODE = "mkdir bin; ln -s /opt/node/node bin; ln -s /opt/npm/bin/npm-cli.js bin/npm; PATH=$HOME/bin:$PATH"
 
 
@@ -74,7 +75,7 @@ def test_the_wheel_runs_the_python_project(tmp_path, release, system, suite):
 @on_each_debian
 def test_the_npm_package_runs_the_typescript_project(tmp_path, release, system, suite):
     script = f"{WITH_NODE}; mkdir app; cd app\n{manual('npm install')}\nholdfast init typescript | tee init.log\n{FOLLOW_INIT}"
-    output = as_newcomer(tmp_path, release, system(suite), script, host_node())
+    output = as_newcomer(tmp_path, release, system(suite, NODE_LIBRARY), script, host_node())
     assert "Install the SDK" not in output and output.endswith(PAID)
 
 
@@ -95,7 +96,8 @@ def test_the_archive_needs_nothing_else(tmp_path, release, system, suite, user):
 @pytest.mark.parametrize("language", ["python", "typescript"])
 def test_the_archive_has_the_sdk(tmp_path, release, system, language):
     script = f"{WITH_NODE}\n{manual('tar ')}\nmkdir app; cd app; holdfast init {language} >init.log\n{FOLLOW_INIT}"
-    assert as_newcomer(tmp_path, release, system("trixie"), script, host_node() | rootfs.python()).endswith(PAID)
+    image = system("trixie", NODE_LIBRARY)
+    assert as_newcomer(tmp_path, release, image, script, host_node() | rootfs.python()).endswith(PAID)
 
 
 @pytest.fixture(scope="module")
@@ -130,7 +132,8 @@ def test_the_server_packages_and_the_sdk_packages_install_together(tmp_path, rel
         tar -xf /downloads/holdfast-server-*.tar.gz
         env/bin/python -c 'from holdfast import App'; node -e 'require("holdfast-sdk")'
         for folder in env/bin node_modules/.bin holdfast-server-*/bin; do $folder/holdfast --version; done"""
-    output = as_newcomer(tmp_path, release, system("bookworm"), script, host_node() | rootfs.python())
+    image = system("bookworm", NODE_LIBRARY)
+    output = as_newcomer(tmp_path, release, image, script, host_node() | rootfs.python())
     assert output.count(f"holdfast {VERSION}") == 3
 
 
