@@ -58,7 +58,8 @@ def test_a_slow_remote_starves_nobody(house, remote):
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, "[dispatch]\nmax_in_flight = 40\nbatch = 20\nclaim_ttl_ms = 240000", slow,
                     section("stuck", remote.url + "/stuck?fault=hang", max_in_flight=10, **patient),
                     section("quick", remote.url + "/quick"),
-                    section("known", remote.url + "/known", query_url=remote.url + "/effects/{operation_id}", **QUERY))
+                    section("known", remote.url + "/known", query_url=remote.url + "/effects/{operation_id}",
+                            hold_on_failure="false", **QUERY))
     wait_until(lambda: remote.ledger()["most_at_once"].get("/asked", 0) == 32, 60, "the questions hang, as many as one tool may have")
     stuck = house.register(house.run_of("t-stuck"), [f"s{n}" for n in range(50)], tool="stuck")
     wait_until(lambda: remote.ledger()["most_at_once"].get("/stuck", 0) == 10, 60, "the requests hang, as many as declared")
