@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import sys
 import time
 from pathlib import Path
 
@@ -56,3 +57,7 @@ async def versioned(ctx):
 
 if "EXTRA" in os.environ:
     app.task(os.environ["EXTRA"])(lambda ctx: os.getpid())
+
+if __name__ == "__main__":  # in the background, so stuck code does not end the process
+    with app.connect():
+        sys.stdin.readline()

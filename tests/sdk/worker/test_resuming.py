@@ -1,11 +1,12 @@
 """Steps and calls outlive the connection and the pod on which they began."""
 
 import signal
+import sys
 
 import pytest
 
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE
+from tests.sdk.cluster import APPS, PATIENCE
 from tests.sdk.connecting import begin, running_app, unblock, with_socket
 from tests.sdk.fleet import add_pod, all_notes, await_notes, status, unknown_attempts, with_balancer, workers
 from tests.sdk.languages import LANGUAGES, PYTHON_BY_DEFAULT, command
@@ -115,10 +116,10 @@ def test_a_worker_that_stops_without_a_pod_reports_no_error_of_its_waiting_runs(
 
 
 @pytest.mark.full
-def test_code_that_does_not_stop_keeps_its_key_across_pods_and_is_listed(request, site):
+def test_code_that_does_not_stop_keeps_its_key_across_pods_and_is_listed(python_site, site):
     site.settings |= {"worker.app.stop_timeout_ms": 100}
     first, second = add_pod(site), add_pod(site)
-    with serving(site, command(request, "python", "fleet"), PREFIX="a") as app:
+    with serving(site, [sys.executable, APPS / "fleet.py"], PREFIX="a", PYTHONPATH=str(python_site)) as app:
         begin(site, "a_step", "stuck", {}, concurrency_key="k")
         follower = site.client.submit("a_nap", {}, task_id="next", concurrency_key="k")
         site.client.cancel("stuck")

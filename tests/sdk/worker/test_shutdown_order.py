@@ -9,6 +9,8 @@ from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, python_worker, with_worker
 from tests.sdk.saga_shop import await_operation, await_task, begin, effects_of, rolled_back
 
+NO_GRACE = {"pool.grace_ms": 100, "dispatch.grace_ms": 100}
+
 
 @pytest.fixture
 def shop(new_site, tmp_path, python_site):
@@ -39,7 +41,7 @@ def test_a_stopping_pod_claims_no_call(shop):
 
 @pytest.mark.full
 def test_a_step_is_handed_over_after_its_process_has_ended_although_a_call_is_in_flight(shop):
-    old = start_sagas(shop, ["step", "call"], {"pool.grace_ms": 100})
+    old = start_sagas(shop, ["step", "call"], NO_GRACE)
     shop.start().await_events("pod.running", PATIENCE)
     old.signal(signal.SIGTERM)
     for task in ("step", "call"):
@@ -49,7 +51,7 @@ def test_a_step_is_handed_over_after_its_process_has_ended_although_a_call_is_in
 
 @pytest.mark.full
 def test_an_undo_waits_for_a_call_that_a_shutdown_has_abandoned(shop):
-    old = start_sagas(shop, ["call"], {"pool.grace_ms": 100})
+    old = start_sagas(shop, ["call"], NO_GRACE)
     shop.start().await_events("pod.running", PATIENCE)
     old.signal(signal.SIGTERM)
     await_task(shop, "call", "r.status = 'failed'")
