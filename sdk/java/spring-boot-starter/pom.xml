@@ -12,7 +12,7 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <!-- The oldest supported version. An application's own version replaces it. -->
-    <boot.version>3.4.0</boot.version>
+    <boot.version>3.4.5</boot.version>
   </properties>
 
   <dependencies>
@@ -36,7 +36,7 @@
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-jdbc</artifactId>
-      <version>6.2.0</version>
+      <version>6.2.6</version>
       <scope>provided</scope>
     </dependency>
     <dependency>
