@@ -1,6 +1,7 @@
 """A service. Its step and its unkeyed call note their start, and end once TASK.go exists."""
 
 import asyncio
+import logging
 import os
 import sys
 import time
@@ -59,5 +60,6 @@ if "EXTRA" in os.environ:
     app.task(os.environ["EXTRA"])(lambda ctx: os.getpid())
 
 if __name__ == "__main__":  # in the background, so stuck code does not end the process
+    logging.basicConfig(level=logging.INFO)
     with app.connect():
         sys.stdin.readline()
