@@ -30,7 +30,7 @@ static bool new_run(struct letter *l, struct pair *p)
     struct drill *d = l->drill;
     if (!cancel_by_record(l, p->task) ||
         !reach(l, "the old run is cancelled", "cancelled", 30, run_status, p->old) ||
-        !submit(l, p->task, "drill", "\"allow_unsettled\":true,",
+        !submit(l, p->task, "drill", "\"dedup\":\"none\",\"allow_unsettled\":true,",
                 "{\"saves\":1,\"wait\":\"%s/%s\"}", d->dir, p->task) ||
         !reach(l, "the task has a second run", "2", 30,
                "select count(*) from agent_runs where task_id = '%s'", p->task) ||

@@ -225,7 +225,8 @@ static bool too_large(struct relayed *r)
          "run_data x using (run_id) where run_id = '%s'",
          run);
     must(l, "its event is published; the shard continues", "0", 30, "%s", waiting);
-    if (!submit(l, task, "plan", "", "{\"steps\":[]}")) // the same task, so the same shard
+    // the same task, so the same shard
+    if (!submit(l, task, "plan", "\"dedup\":\"none\",", "{\"steps\":[]}"))
         return false;
     r->sent += 2;
     return true;
