@@ -199,7 +199,7 @@ class World:
             "pool": {"grace_ms": str(GRACE_MS), "workers": "2", "undo_delay_ms": "1000"},
             "sweep": {"interval_ms": "300", "ttl_ms": "1500"},
             "dispatch": {"claim_ttl_ms": "2500", "interval_ms": "300", "retry_ms": "200", "retry_max_ms": "2000",
-                         "completions": "true"},
+                         "completions": "true", "grace_ms": str(GRACE_MS)},
             "relay": {"shard_ttl_ms": "1500", "interval_ms": "50", "transaction_timeout_ms": "15000",
                       "mode": "at_least_once" if self.options.at_least_once else "exactly_once"},
             "admin": {"listen": "127.0.0.1:0"},
