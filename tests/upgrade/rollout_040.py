@@ -101,9 +101,6 @@ class Rollout040(Rollout030):
         undoing = self.tasks([cohort], ["undoing"])
         for task in undoing:
             self.cli(binary, "rollback", task, "--resend", "--reason", "open again")
-        if not self.rolling:  # the application had the behaviour of 0.5
-            for task in undoing:
-                self.send_held_undo(task)
         self.await_all(undoing, "b.ended_at IS NOT NULL")
         self.client([call("retry", task) for task in undoing])
         tasks = [*self.tasks([cohort], PARKS), *(f"{cohort}-{name}" for name in ("large", "batch1", "batch2"))]
