@@ -34,15 +34,18 @@ MISTAKES = ("open", "conflict", "doubt", "large", "invalid")
 
 
 BURST_EVERY_S = 5
+# While more runs than this are ready, no task is submitted. A slow machine could otherwise never drain its backlog.
+CALM_BACKLOG, FAULTS_BACKLOG = 100, 3000
 
 
 class Load:
-    """An open loop at a fixed rate, and a burst of no-ops from time to time. A record is accepted when Kafka said so, and in doubt when nobody knows."""
+    """A fixed rate up to a backlog, and a burst of no-ops from time to time. A record is accepted when Kafka said so, and in doubt when nobody knows."""
 
     def __init__(self, bootstrap, prefix, rng, rate, burst):
         self.producer = Producer(bootstrap)
         self.topic, self.completions = prefix + "tasks", prefix + "completions"
         self.rng, self.rate, self.burst_of, self.mix = rng, rate, burst, MIX
+        self.backlog, self.max_backlog = 0, CALM_BACKLOG
         self.lock = threading.Lock()
         self.accepted, self.doubtful = [], []   # (verb, request_id, task_id)
         self.poisoned = set()                   # (partition, offset)
@@ -73,13 +76,14 @@ class Load:
     def _run(self):
         begin, done, bursts = time.monotonic(), 0, 0
         while not self.stopping.is_set():
+            has_room = self.backlog <= self.max_backlog
             if time.monotonic() - begin > bursts * BURST_EVERY_S:
                 bursts += 1
-                for _ in range(self.burst_of):
+                for _ in range(self.burst_of if has_room else 0):
                     self.sent += 1
                     self.submit("noop")
             due = int((time.monotonic() - begin) * self.rate)
-            for _ in range(due - done):
+            for _ in range(due - done if has_room else 0):
                 self._one(self.mix)
             done = due
             self._due(time.monotonic())

@@ -44,6 +44,7 @@ import wide_sagas  # noqa: E402
 import workflows  # noqa: E402
 from coverage_rules import Coverage  # noqa: E402
 from faults import Nemesis            # noqa: E402
+from load import FAULTS_BACKLOG       # noqa: E402
 from options import Options    # noqa: E402
 from world import CannotRun, World    # noqa: E402
 
@@ -178,6 +179,7 @@ async def play(options, world):
     await provoke.repeat_until_seen(world, outcomes)
     await provoke.roll_back_under_a_run(world, nemesis, until)
     world.before_faults = await outcomes()
+    world.load.max_backlog = FAULTS_BACKLOG
     ends_before, faults_begin = await world.ends(), time.monotonic()
     await make_faults(options, world, nemesis, rng)
     ends = await world.ends() - ends_before

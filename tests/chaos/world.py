@@ -318,11 +318,12 @@ class World:
         return await self.relays("last_batch > 0")
 
     async def watch_ends(self):
-        """Counts them while the server is there."""
+        """Counts them and the load's backlog while the server is there."""
         while True:
             with contextlib.suppress(psycopg.OperationalError, OSError):
-                self.ended = (await self.sql(
-                    "select count(*) from holdfast.agent_runs where status not in ('pending', 'running')", patience=0))[0][0]
+                [(self.ended, self.load.backlog)] = await self.sql(
+                    "select count(*), (select count(*) from holdfast.ready) from holdfast.agent_runs"
+                    " where status not in ('pending', 'running')", patience=0)
             await asyncio.sleep(0.5)
 
     async def expire_orphans(self):
