@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
@@ -125,10 +126,12 @@ class LateProduce:
 
     def __init__(self, house):
         self.port, self.topic = house.kafka.port, house.topic("results").encode()
+        self.transactional_id = re.compile(re.escape(house.topic("relay").encode()) + rb"-\d")
         self.request, self.aborted, self.delivered = None, False, False
 
     def watch(self, message):
-        self.aborted |= self.request is not None and message.kind == "InitProducerId"
+        if self.request is not None and message.kind == "InitProducerId":  # another shard may only be starting
+            self.aborted |= self.transactional_id.search(self.request).group() in message.tail
         if self.delivered or not message.kind.startswith("Produce") or self.topic not in message.tail:
             return None
         if not self.aborted:
