@@ -1,6 +1,7 @@
 """The names of services, the settings that need them, and code that blocks or ends a connected worker."""
 
 import json
+import re
 import subprocess
 import time
 import urllib.request
@@ -59,14 +60,17 @@ def operate(site, *words, code=0):
 
 def test_a_build_cannot_drop_a_protected_name_and_unused_sections_are_reported(site, words):
     with service(site, words, "billing", "payout lookup"):
-        assert "[tool.payout] would apply to nothing" in refusal(site, words, "billing", "wire lookup")
+        dropped = "[tool.payout] would apply to nothing"
+        assert dropped in refusal(site, words, "billing", "wire lookup")
+        wait_until(lambda: dropped in status(site), PATIENCE, "the pod reports the refusal", every=1)
     assert "[tool.lookup] would apply to nothing" in refusal(site, words, "billing", "payout")
     assert "does not declare typo" in refusal(site, words, "strict")
     unused = "[tool.typo]: no build of service strict declares the tool typo"
     assert unused in [event["detail"] for event in site.pods[0].await_events("config.undeclared", PATIENCE)]
     for report in status(site), operate(site, "doctor", code=None):
-        assert unused in report and "[tool.payout]" not in report
-        assert "tool.payout.compensate_tool: no build declares the tool refund" in report
+        # The refusals name the same sections, so only the sentences about unused settings are compared.
+        sentences = re.findall(r"\S*tool\.(?:payout|lookup|typo)\S*: no build .*", report)
+        assert set(sentences) == {unused, "tool.payout.compensate_tool: no build declares the tool refund"}
 
 
 def test_a_name_moves_to_another_service_and_back(site, words):
