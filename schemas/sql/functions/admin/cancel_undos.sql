@@ -29,7 +29,7 @@ DECLARE
     v_undos jsonb[] := '{}';
     v_id    uuid;
 BEGIN
-    FOR v_id IN SELECT n.run_id FROM @schema@.attached_runs(p_run_id, false) n LIMIT 1001 LOOP
+    FOR v_id IN SELECT n.run_id FROM @schema@.attached_runs(p_run_id) n LIMIT 1001 LOOP
         CONTINUE WHEN NOT CASE WHEN p_fails AND v_id = p_run_id THEN @schema@.failure_rolls_back(v_id)
                                ELSE @schema@.cancel_rolls_back(v_id) END;
         v_undos := v_undos || ARRAY(

@@ -89,7 +89,7 @@ BEGIN
     v_ahead := ARRAY(
         WITH RECURSIVE nodes(id) AS (
             SELECT (SELECT f.key FROM @schema@.flow_runs f WHERE f.run_id = n.run_id)
-            FROM @schema@.chain_of(r.first_run_id) AS h(run_id), @schema@.attached_runs(h.run_id, false) n
+            FROM @schema@.chain_of(r.first_run_id) AS h(run_id), @schema@.attached_runs(h.run_id) n
             WHERE n.path <> '' AND (SELECT x.status = 'failed' AND x.admitted IS NULL FROM @schema@.agent_runs x WHERE x.run_id = n.run_id)
             UNION
             SELECT e.target FROM nodes n, @schema@.awaited_by(n.id) e WHERE e.target IS NOT NULL)

@@ -7,9 +7,9 @@ BEGIN
     RETURN (SELECT p.ordered OR p.debounce IS NOT NULL FROM @schema@.flow_policies p WHERE p.handler = p_handler) IS TRUE;
 END $$;
 
--- attached_runs: a run and its descendants that are not detached. path: the names of the child calls that lead to each.
--- p_succeeded: also the children that have succeeded, and theirs.
-CREATE OR REPLACE FUNCTION @schema@.attached_runs(p_run_id uuid, p_succeeded boolean) RETURNS TABLE (run_id uuid, path text)
+-- attached_runs: a run and its descendants, without the children that are detached or have succeeded, and theirs.
+-- path: the names of the child calls that lead to each.
+CREATE OR REPLACE FUNCTION @schema@.attached_runs(p_run_id uuid) RETURNS TABLE (run_id uuid, path text)
 LANGUAGE plpgsql STABLE ROWS 1 AS $$
 BEGIN
     RETURN QUERY
@@ -20,7 +20,7 @@ BEGIN
         CROSS JOIN LATERAL (SELECT * FROM @schema@.child_runs x WHERE x.parent_run_id = n.id OFFSET 0) c
         CROSS JOIN LATERAL (SELECT x.step_id, x.status, x.detached OR @schema@.is_spawn(x.declaration) AS detached
                             FROM @schema@.tool_operations x WHERE x.operation_id = c.operation_id OFFSET 0) o
-        WHERE NOT o.detached AND (p_succeeded OR o.status <> 'succeeded')) CYCLE id SET repeated USING visited
+        WHERE NOT o.detached AND o.status <> 'succeeded') CYCLE id SET repeated USING visited
     SELECT n.id, n.names FROM tree n WHERE NOT n.repeated;
 END $$;
 

@@ -21,7 +21,7 @@ DECLARE
     v_first uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
     RETURN (SELECT array_agg(DISTINCT e.name) || @schema@.chain_steps(p_run_id)
-            FROM @schema@.chain_of(v_first) AS h(run_id), @schema@.attached_runs(h.run_id, false) n, LATERAL (
+            FROM @schema@.chain_of(v_first) AS h(run_id), @schema@.attached_runs(h.run_id) n, LATERAL (
                 SELECT n.path || o.step_id FROM @schema@.tool_operations o
                 WHERE o.run_id = n.run_id AND @schema@.has_effect(o, true)
                 UNION ALL
