@@ -86,7 +86,7 @@ def test_each_reason_code_has_a_sentence_and_each_sentence_is_used():
     [sentences] = [body for name, _, body in DEFINED if name == "@schema@.explain_reason"]
     returned = set()
     for _, _, body in DEFINED:
-        for first_argument in re.findall(r"@schema@\.reason\(('\w+'|CASE .*? END)", body, re.DOTALL):
+        for first_argument in re.findall(r"@schema@\.reason\(('\w+'|CASE\s.*? END)", body, re.DOTALL):
             returned |= set(re.findall(r"(?:^|THEN |ELSE )'(\w+)'", first_argument))
     assert returned == set(re.findall(r"WHEN '(\w+)' THEN", sentences))
 

@@ -68,7 +68,7 @@ BEGIN
                 ELSE false END,
            l.epoch, o.status, o.revision,
            CASE WHEN i.outcome = 'not_allowed' THEN @schema@.policy_of(o.declaration) END,
-           CASE WHEN i.outcome = 'not_allowed' THEN @schema@.cancel_outlook(o) END
+           CASE WHEN i.outcome = 'not_allowed' THEN @schema@.explain_reason(@schema@.cancel_outlook(o)) END
       FROM unnest(p_operation_ids, v_outcomes) WITH ORDINALITY AS i(operation_id, outcome, ord)
       LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
       LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id

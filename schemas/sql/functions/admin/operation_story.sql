@@ -40,7 +40,8 @@ BEGIN
                'key_remembered_until', CASE WHEN o.capability = 'idempotency_key'
                    THEN o.first_sent_at + o.retention_ms * interval '1 millisecond' END,
                'absent_final_at', CASE WHEN o.attempts > 0 THEN @schema@.absent_final_at(o, k.gate_changed_at) END,
-               'when_cancelled', @schema@.cancel_outlook(o), 'undo', o.undo, 'undo_state', o.undo_state, 'compensates', o.compensates,
+               'when_cancelled', @schema@.explain_reason(@schema@.cancel_outlook(o)),
+               'undo', o.undo, 'undo_state', o.undo_state, 'compensates', o.compensates,
                'undone_by', coalesce((
                    SELECT jsonb_agg(jsonb_build_object('operation_id', x.operation_id, 'status', x.status, 'tool_name', x.tool_name)
                                     ORDER BY x.created_at)

@@ -11,12 +11,12 @@ LANGUAGE sql STABLE AS $$
     WHERE c.run_id = p_run_id ORDER BY r.created_at DESC LIMIT 1
 $$;
 
--- child_retry_warning: NULL unless the run belongs to a child task that is not detached. The parent's operation settles once, with
+-- child_retry_warning: a reason if the run belongs to a child task that is not detached. The parent's operation settles once, with
 -- the result of the run that it started, unless that stops its key or is still open.
-CREATE OR REPLACE FUNCTION @schema@.child_retry_warning(p_run_id uuid) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.child_retry_warning(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT format('the parent run %s will not receive the result of this retry; a retry of the parent will', c.parent_run_id)
+    RETURN (SELECT @schema@.reason('parent_misses_retry', c.parent_run_id::text)
             FROM @schema@.child_runs c
             WHERE c.run_id IN (p_run_id, (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id))
               AND NOT EXISTS (SELECT FROM @schema@.flow_stops s WHERE s.run_id = p_run_id AND s.state = 'stopped')

@@ -1,7 +1,7 @@
 -- failover.auto_open. A pod supplies the comparison with Kafka; every other condition for opening the gate is decided here.
 
--- failover_state(OUT state, OUT detail): idle (no promotion, or the gate was closed explicitly), wait or audit.
-CREATE OR REPLACE FUNCTION @schema@.failover_state(OUT state text, OUT detail text)
+-- failover_state(OUT state, OUT why): idle (no promotion, or the gate was closed explicitly), wait (with a reason) or audit.
+CREATE OR REPLACE FUNCTION @schema@.failover_state(OUT state text, OUT why jsonb)
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     IF @schema@.gate_reason() IS DISTINCT FROM 'other_timeline' OR (SELECT c.gate_closed FROM @schema@.control c) THEN
@@ -10,14 +10,14 @@ BEGIN
     END IF;
     PERFORM @schema@.note_foreign(clock_timestamp());
     SELECT CASE
-               WHEN @schema@.server_timeline() < c.timeline THEN 'an operator must open the gate: the timeline went backwards'
-               WHEN w.open_at IS NULL THEN 'an operator must open the gate: failover.auto_open was not in use before the promotion'
+               WHEN @schema@.server_timeline() < c.timeline THEN @schema@.reason('timeline_went_back')
+               WHEN w.open_at IS NULL THEN @schema@.reason('auto_open_unused')
                -- The audit follows the wait, so that it sees what those claims wrote to Kafka.
                WHEN @schema@.history_in_doubt() AND c.lost_claims_until > clock_timestamp()
-                   THEN 'lost claims may be sent until ' || to_char(c.lost_claims_until AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"')
+                   THEN @schema@.reason('audit_awaits_claims', to_char(c.lost_claims_until AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'))
            END
-      INTO STRICT detail FROM @schema@.control c, @schema@.failover_watch w;
-    state := CASE WHEN detail IS NULL THEN 'audit' ELSE 'wait' END;
+      INTO STRICT why FROM @schema@.control c, @schema@.failover_watch w;
+    state := CASE WHEN why IS NULL THEN 'audit' ELSE 'wait' END;
 END $$;
 
 -- failover_poll(p_pod, p_claim_ttl_ms) → state, detail, timeline, since                                 interface; worker
@@ -49,7 +49,7 @@ BEGIN
             UPDATE @schema@.failover_watch SET open_at = t;
         END IF;
     ELSE
-        SELECT s.state, s.detail INTO state, detail FROM @schema@.failover_state() s;
+        SELECT s.state, @schema@.explain_reason(s.why) INTO state, detail FROM @schema@.failover_state() s;
     END IF;
     IF state = 'audit' THEN
         -- Every lost write is later than open_at, which survived. The margin is for clock differences.
@@ -61,7 +61,7 @@ BEGIN
              WHERE w.auditor IS DISTINCT FROM p_pod OR w.audit_at < (SELECT c.gate_changed_at FROM @schema@.control c);
         ELSE
             state := 'wait';
-            detail := 'another pod runs the audit';
+            detail := @schema@.explain_reason(@schema@.reason('other_auditor'));
         END IF;
     END IF;
     RETURN NEXT;
@@ -90,7 +90,7 @@ BEGIN
         state := 'stale';
     ELSIF p_differences > 0 THEN
         state := 'closed';
-        detail := format('the automatic audit found %s difference(s) from Kafka; run holdfast failover recover', p_differences);
+        detail := @schema@.explain_reason(@schema@.reason('audit_differs', p_differences::text));
         PERFORM @iface@.gate_close(p_pod, detail);
     ELSE
         SELECT CASE g.outcome WHEN 'ok' THEN 'opened' ELSE 'wait' END,

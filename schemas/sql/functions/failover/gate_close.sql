@@ -22,7 +22,7 @@ BEGIN
     PERFORM @schema@.check_people('gate_close', ARRAY[p_by], ARRAY[p_reason]);
     PERFORM pg_advisory_xact_lock(@schema@.gate_key());
     IF @schema@.sequence_problem() IS NOT NULL THEN -- the gate of such a copy is closed, and its log cannot be written
-        RAISE EXCEPTION '%', @schema@.sequence_problem() USING ERRCODE = '22023';
+        RAISE EXCEPTION '%', @schema@.explain_reason(@schema@.sequence_problem()) USING ERRCODE = '22023';
     END IF;
     UPDATE @schema@.control c
        SET gate_closed = true, gate_reason = p_reason, gate_changed_by = p_by, gate_changed_at = clock_timestamp()

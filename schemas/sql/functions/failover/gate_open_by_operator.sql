@@ -38,6 +38,7 @@ DECLARE
     v_in_doubt boolean;
     v_lossy    boolean;
     v_history  text;
+    v_problem  jsonb;
     v_reason   text;
     v_raised   integer := 0;
     v_doubted  integer := 0;
@@ -45,13 +46,13 @@ BEGIN
     PERFORM @schema@.read_committed('gate_open');
     PERFORM @schema@.check_people('gate_open', ARRAY[p_by], ARRAY[p_reason]);
     IF v_timeline IS NULL THEN
-        RETURN QUERY SELECT 'not_primary', 'this server is a standby', 0, 0;
+        RETURN QUERY SELECT 'not_primary', @schema@.explain_reason(@schema@.reason('standby')), 0, 0;
         RETURN;
     END IF;
     PERFORM pg_advisory_xact_lock(@schema@.gate_key());
-    v_reason := @schema@.sequence_problem();
-    IF v_reason IS NOT NULL THEN
-        RETURN QUERY SELECT 'not_allowed', v_reason, 0, 0;
+    v_problem := @schema@.sequence_problem();
+    IF v_problem IS NOT NULL THEN
+        RETURN QUERY SELECT 'not_allowed', @schema@.explain_reason(v_problem), 0, 0;
         RETURN;
     END IF;
     IF p_restored THEN
@@ -67,8 +68,8 @@ BEGIN
     v_in_doubt := @schema@.history_in_doubt();
     v_lossy := NOT coalesce(p_nothing_lost, false) AND @schema@.history_in_doubt();
     IF v_lossy AND NOT coalesce(p_pods_ended, false) AND c.lost_claims_until > clock_timestamp() THEN
-        RETURN QUERY SELECT 'not_allowed', 'claims that were lost in the failover may still send calls until '
-                            || to_char(c.lost_claims_until AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'), 0, 0;
+        RETURN QUERY SELECT 'not_allowed', @schema@.explain_reason(@schema@.reason('lost_claims_may_send',
+            to_char(c.lost_claims_until AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'))), 0, 0;
         RETURN;
     END IF;
 

@@ -73,17 +73,9 @@ CREATE OR REPLACE FUNCTION @schema@.list_losses(p_limit integer) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (
-        SELECT coalesce(jsonb_agg(jsonb_strip_nulls(to_jsonb(x) || jsonb_build_object('detail', CASE x.verdict
-            WHEN 'missing' THEN CASE WHEN x.status_in_kafka <> 'continued'
-                THEN 'The run has ended and its result is in Kafka, but the database has no record of it. Submitting it again starts a new run.'
-                ELSE 'The run has not come back. If it is still needed, submit it again, or repeat its retry.' END
-            WHEN 'unreached' THEN 'No run accounts for this call, so new calls of its task wait. Check its effect.'
-            WHEN 'writes_lost' THEN 'The task has finished, but the writes of this transactional call, signal or cancellation may be gone. Check them.'
-            WHEN 'rollback_unfinished' THEN 'Its rollback may be incomplete. Check which effects still stand before you undo any.'
-                || coalesce(' Only Kafka has these calls: ' || @schema@.forgotten_calls(ARRAY[x.run_id]) || '.', '')
-            WHEN 'output_lost' THEN 'The output was too large for Kafka. A parent waits, and receives null if you dismiss this.'
-            WHEN 'key_stopped' THEN 'Kafka lacks the state or an event of the key, so it has stopped. Check the state; dismissing resumes the key.'
-            WHEN 'forked' THEN 'It has ended differently in the database.' END)) ORDER BY x.handler, x.tenant_id, x.task_id, x.verdict), '[]')
+        SELECT coalesce(jsonb_agg(
+                   jsonb_strip_nulls(to_jsonb(x) || jsonb_build_object('detail', @schema@.explain_loss(x.verdict, x.status_in_kafka, x.run_id)))
+                   ORDER BY x.handler, x.tenant_id, x.task_id, x.verdict), '[]')
         FROM ((SELECT f.verdict, f.tenant_id, f.task_id, f.run_id, f.operation_id, f.status AS status_in_kafka, f.handler,
                       (SELECT e.label FROM @schema@.entities e WHERE e.key = f.key AND @schema@.sees_values()) AS key
                FROM @schema@.loss_findings f WHERE f.dismissed_at IS NULL ORDER BY f.handler LIMIT p_limit)

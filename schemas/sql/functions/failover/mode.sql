@@ -13,7 +13,7 @@ SET lock_timeout = '20s'
 AS $$
 DECLARE
     v_mode    text := p_query ->> 'mode';
-    v_refusal text;
+    v_refusal jsonb;
     c         @schema@.control;
 BEGIN
     PERFORM @schema@.read_committed('failover_set_mode');
@@ -24,19 +24,18 @@ BEGIN
     c := @schema@.read_control(false);
     v_refusal := CASE
         WHEN v_mode = c.failover_mode THEN NULL
-        WHEN @schema@.history_in_doubt() THEN 'writes may have been lost; run holdfast failover recover first'
+        WHEN @schema@.history_in_doubt() THEN @schema@.reason('history_in_doubt')
         WHEN v_mode = 'strict' AND btrim(current_setting('synchronous_standby_names')) = ''
-            THEN 'strict mode needs a synchronous standby; set synchronous_standby_names first'
+            THEN @schema@.reason('no_synchronous_standby')
         WHEN v_mode <> 'strict' AND @schema@.pods_without_claims() IS NOT NULL
-            THEN format('these pods have failover.mode = strict: %s; restart them with failover.mode = %s first',
-                        @schema@.pods_without_claims(), v_mode)
-        WHEN @schema@.timeline_of(v_mode, c.timeline) < c.timeline THEN 'the server is on an earlier timeline than the published events' END;
+            THEN @schema@.reason('strict_pods', @schema@.pods_without_claims(), v_mode)
+        WHEN @schema@.timeline_of(v_mode, c.timeline) < c.timeline THEN @schema@.reason('earlier_timeline') END;
     IF v_refusal IS NULL AND v_mode <> c.failover_mode THEN
         -- A promotion in a lossless mode stays lossless, and still has its comparison with Kafka.
         UPDATE @schema@.control SET failover_mode = v_mode, timeline = @schema@.timeline_of(v_mode, c.timeline), foreign_since = NULL;
         UPDATE @schema@.recovery SET keyed_claims = false;
     END IF;
     document := jsonb_build_object('outcome', CASE WHEN v_refusal IS NULL THEN 'ok' ELSE 'not_allowed' END, 'mode', v_mode,
-                                   'previous', c.failover_mode, 'detail', v_refusal);
+                                   'previous', c.failover_mode, 'detail', @schema@.explain_reason(v_refusal));
     RETURN NEXT;
 END $$;

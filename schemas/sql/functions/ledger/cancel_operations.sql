@@ -44,21 +44,16 @@ BEGIN
     PERFORM @schema@.cancel_operations(p_t, v_ids);
 END $$;
 
--- cancel_outlook(o) → text: the truth table of cancelling, in words: what happens to this operation when its run is
--- cancelled. Never that one which may have been sent was not executed.
-CREATE OR REPLACE FUNCTION @schema@.cancel_outlook(o @schema@.tool_operations) RETURNS text
-LANGUAGE sql IMMUTABLE AS $$
-SELECT CASE
-    WHEN o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent)
-        THEN 'the call was not sent and is cancelled'
-    WHEN o.status = 'succeeded' AND o.undo_state IN ('due', 'registered', 'refused')
-        THEN 'the call was executed and must be compensated; holdfast op show reports the progress'
-    WHEN o.status NOT IN ('dispatching', 'unknown') THEN 'the operation is already settled and does not change'
-    WHEN @schema@.undo_of(o.declaration) = 'remote_cancel'
-        THEN 'the call may have been executed; a separate operation asks the service to cancel it'
-    WHEN @schema@.undo_of(o.declaration) = 'compensate'
-        THEN 'the call may have been executed; if it succeeded, a separate operation compensates it'
-    WHEN @schema@.policy_of(o.declaration) <> 'finish'
-        THEN 'the call may have been executed; no tool is declared to undo it, so an operator must decide'
-    ELSE 'the call may have been executed and is allowed to finish; its outcome will be recorded' END
+-- cancel_outlook: what happens to this operation when its run is cancelled, as a reason. It never says that a call which
+-- may have been sent was not executed.
+CREATE OR REPLACE FUNCTION @schema@.cancel_outlook(o @schema@.tool_operations) RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+SELECT @schema@.reason(CASE
+    WHEN o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent) THEN 'cancels_unsent'
+    WHEN o.status = 'succeeded' AND o.undo_state IN ('due', 'registered', 'refused') THEN 'compensates_executed'
+    WHEN o.status NOT IN ('dispatching', 'unknown') THEN 'stays_settled'
+    WHEN @schema@.undo_of(o.declaration) = 'remote_cancel' THEN 'cancels_remotely'
+    WHEN @schema@.undo_of(o.declaration) = 'compensate' THEN 'compensates_if_executed'
+    WHEN @schema@.policy_of(o.declaration) <> 'finish' THEN 'left_to_operator'
+    ELSE 'finishes' END)
 $$;

@@ -108,7 +108,8 @@ CREATE OR REPLACE FUNCTION @schema@.cancel_policies(p_operation_ids text[]) RETU
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT jsonb_agg(jsonb_build_object('operation_id', o.operation_id, 'status', o.status,
-                                 'policy', @schema@.policy_of(o.declaration), 'what', @schema@.cancel_outlook(o)) ORDER BY u.ord)
+                                 'policy', @schema@.policy_of(o.declaration),
+                                 'what', @schema@.explain_reason(@schema@.cancel_outlook(o))) ORDER BY u.ord)
             FROM unnest(p_operation_ids) WITH ORDINALITY AS u(operation_id, ord)
             JOIN @schema@.tool_operations o ON o.operation_id = ANY (ARRAY[u.operation_id]));
 END $$;

@@ -105,7 +105,8 @@ BEGIN
                    'retry_of', d.run_id, 'reason', p_reason[d.n], 'by', p_by[d.n], 'from', p_from[d.n],
                    'resumed_from', CASE WHEN p_resume[d.n] THEN @schema@.resume_source(d.run_id) END,
                    'allow_unsettled', to_jsonb(d.doubt), 'keeps_keys', nullif(d.run_id = ANY (v_open), false),
-                   'warning', @schema@.retry_warning(d.run_id), 'allow_after_hook', nullif(p_allow_after_hook[d.n], false),
+                   'warning', @schema@.explain_reason(@schema@.retry_warning(d.run_id)),
+                   'allow_after_hook', nullif(p_allow_after_hook[d.n], false),
                    'allow_superseded', nullif(p_allow_superseded[d.n], false), 'followed_by', p_followed_by[d.n],
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
                WHEN 'unsettled_operations' THEN d.refusal - 'outcome'

@@ -80,7 +80,7 @@ DECLARE
     v_spawns   text[];
     v_parent   text;
     v_blockers text[];
-    v_refusal  text[]; -- outcome and detail
+    v_refusal  jsonb;
 BEGIN
     PERFORM @schema@.read_committed('erase_task');
     v_tasks := @schema@.task_family(v_tenant, v_task);
@@ -112,23 +112,25 @@ BEGIN
 
     v_blockers := ARRAY(SELECT b.blocker FROM @schema@.chain_blockers(v_chains, 'infinity') b);
     v_refusal := CASE
-        WHEN v_runs IS NULL THEN ARRAY['missing', format('tenant %s has no such task', v_tenant)]
-        WHEN v_parent IS NOT NULL THEN ARRAY['not_allowed', format('its parent holds copies of the payloads; erase task %s', v_parent)]
-        WHEN 'active' = ANY (v_blockers) OR v_tasks <> @schema@.task_family(v_tenant, v_task)
-            THEN ARRAY['task_active', 'the task or one of its children is still running; cancel it or wait for it to stop']
-        WHEN 'stopped' = ANY (v_blockers) THEN ARRAY['not_allowed', 'the task or one of its children stops a key; retry or skip it first']
-        WHEN (SELECT bool_or(@schema@.holds_state(x)) FROM unnest(v_own) x)
-            THEN ARRAY['not_allowed', 'its output is the state of an entity; see holdfast entity erase']
-        WHEN 'unsettled' = ANY (v_blockers)
-            THEN ARRAY['unsettled_operations', 'a tool call or compensation is not settled; see holdfast op list']
-        WHEN EXISTS (SELECT FROM @schema@.outbox_events v WHERE v.run_id = ANY (v_runs))
-            THEN ARRAY['busy', 'the task has unpublished events; try again when the relay has caught up'] END;
+        WHEN v_runs IS NULL THEN @schema@.reason('no_such_task', v_tenant)
+        WHEN v_parent IS NOT NULL THEN @schema@.reason('parent_has_copies', v_parent)
+        WHEN 'active' = ANY (v_blockers) OR v_tasks <> @schema@.task_family(v_tenant, v_task) THEN @schema@.reason('family_active')
+        WHEN 'stopped' = ANY (v_blockers) THEN @schema@.reason('family_stops_key')
+        WHEN (SELECT bool_or(@schema@.holds_state(x)) FROM unnest(v_own) x) THEN @schema@.reason('output_is_state')
+        WHEN 'unsettled' = ANY (v_blockers) THEN @schema@.reason('family_unsettled')
+        WHEN EXISTS (SELECT FROM @schema@.outbox_events v WHERE v.run_id = ANY (v_runs)) THEN @schema@.reason('events_unpublished') END;
     IF v_refusal IS NULL THEN
-        v_refusal := CASE WHEN NOT @schema@.erase_events(v_tenant, v_tasks)
-            THEN ARRAY['busy', 'an event that the task received is still being delivered to other runs; try again'] END;
+        v_refusal := CASE WHEN NOT @schema@.erase_events(v_tenant, v_tasks) THEN @schema@.reason('event_in_delivery') END;
     END IF;
     IF v_refusal IS NOT NULL THEN
-        RETURN QUERY SELECT jsonb_build_object('outcome', v_refusal[1], 'tasks', 0, 'runs', 0, 'detail', v_refusal[2]);
+        RETURN QUERY SELECT jsonb_build_object(
+            'outcome', CASE v_refusal ->> 'code' WHEN 'no_such_task' THEN 'missing'
+                                                 WHEN 'family_active' THEN 'task_active'
+                                                 WHEN 'family_unsettled' THEN 'unsettled_operations'
+                                                 WHEN 'events_unpublished' THEN 'busy'
+                                                 WHEN 'event_in_delivery' THEN 'busy'
+                                                 ELSE 'not_allowed' END,
+            'tasks', 0, 'runs', 0, 'detail', @schema@.explain_reason(v_refusal));
         RETURN;
     END IF;
 

@@ -53,7 +53,7 @@ BEGIN
            array_agg(CASE WHEN d.target IS NULL THEN 'missing'
                           WHEN d.why IS NOT NULL THEN 'not_allowed'
                           WHEN d.known THEN 'exists' WHEN d.misplaced THEN 'missing' ELSE 'registered' END ORDER BY d.ord),
-           array_agg(d.why ORDER BY d.ord)
+           array_agg(@schema@.explain_reason(d.why) ORDER BY d.ord)
       INTO v_names, v_steps, v_outcomes, v_details
       FROM (SELECT i.ord, o.operation_id AS target, n.name, n.step, e.operation_id IS NOT NULL AS known,
                    n.step <> o.step_id || '.' || i.kind AND i.body ? '$sealed'
@@ -61,45 +61,45 @@ BEGIN
                WHEN e.operation_id IS NOT NULL THEN CASE
                    WHEN e.compensates IS DISTINCT FROM o.operation_id OR @schema@.call_target(e.tool_name, e.declaration) IS DISTINCT FROM i.tool
                         OR e.request_digest IS DISTINCT FROM i.digest
-                       THEN n.name || ' is registered with another operation, tool or request' END
+                       THEN @schema@.reason('undo_name_taken', n.name) END
                WHEN r.status IN ('pending', 'running') AND (i.kind = 'compensate' AND o.undo = i.kind) IS NOT TRUE -- not chosen by a rollback
-                   THEN 'its run has not ended'
-               WHEN o.tool_name = 'holdfast.undo' AND o.undo_state IS NULL THEN 'a registered undo is sent only by a rollback'
+                   THEN @schema@.reason('run_not_ended')
+               WHEN o.tool_name = 'holdfast.undo' AND o.undo_state IS NULL THEN @schema@.reason('undo_needs_rollback')
                WHEN o.tool_name = 'holdfast.undo' AND o.undo_state = 'stands'
-                   THEN 'its effect was recorded as standing; undo it in the service, then use holdfast op undone --gone'
+                   THEN @schema@.reason('undo_recorded_standing')
                WHEN EXISTS (SELECT FROM @schema@.call_undo(o) m WHERE i.kind = 'compensate')
-                   THEN 'it has a registered undo; use holdfast rollback'
-               WHEN @schema@.is_erased(o.run_id) THEN 'its payloads were erased'
-               WHEN o.compensates IS NOT NULL THEN 'a compensation or remote cancellation cannot itself be undone'
+                   THEN @schema@.reason('call_has_undo')
+               WHEN @schema@.is_erased(o.run_id) THEN @schema@.reason('payloads_erased')
+               WHEN o.compensates IS NOT NULL THEN @schema@.reason('undo_of_undo')
                WHEN coalesce(i.tool, '') = '' OR i.tool IS DISTINCT FROM o.declaration ->> (i.kind || '_tool')
-                   THEN 'its declaration names ' || coalesce(o.declaration ->> (i.kind || '_tool'), 'no tool')
-                        || ' as ' || i.kind || '_tool'
-               WHEN i.kind = 'compensate' AND o.status <> 'succeeded' THEN
-                   'only a succeeded operation can be compensated; its status is ' || o.status
+                   THEN @schema@.reason(CASE WHEN o.declaration ->> (i.kind || '_tool') IS NULL THEN 'no_undo_tool' ELSE 'other_undo_tool' END,
+                                        i.kind, o.declaration ->> (i.kind || '_tool'))
+               WHEN i.kind = 'compensate' AND o.status <> 'succeeded' THEN @schema@.reason('not_succeeded', o.status)
                WHEN EXISTS (SELECT FROM @schema@.same_effect(o) x WHERE x.undo_state = 'gone')
-                   THEN 'an operator recorded that its effect is gone'
-               WHEN o.undo_state = 'stands' AND p_by[i.ord] = 'on_cancel' THEN 'an operator recorded that its effect remains'
-               WHEN i.kind = 'compensate' AND @schema@.compensated_by(o) IS NOT NULL THEN @schema@.compensated_by(o) || ' undoes it'
+                   THEN @schema@.reason('recorded_gone')
+               WHEN o.undo_state = 'stands' AND p_by[i.ord] = 'on_cancel' THEN @schema@.reason('recorded_standing')
+               WHEN i.kind = 'compensate' AND @schema@.compensated_by(o) IS NOT NULL THEN
+                   @schema@.reason('undone_by', @schema@.compensated_by(o))
                WHEN i.kind = 'compensate' AND EXISTS (SELECT FROM @schema@.same_effect(o) x
                                                        WHERE x.operation_id = ANY (p_operation_ids[:i.ord::integer - 1]))
-                   THEN 'another item of this call names the same effect'
+                   THEN @schema@.reason('effect_named_twice')
                WHEN i.kind = 'compensate' AND p_by[i.ord] = 'on_cancel' AND @schema@.compensation_doubt(o) IS NOT NULL
-                   THEN @schema@.explain_reason(@schema@.compensation_doubt(o))
+                   THEN @schema@.compensation_doubt(o)
                WHEN i.kind = 'compensate' AND u.run_id IS NOT NULL
-                   THEN 'run ' || u.run_id || ' of the same submission depends on its effect'
+                   THEN @schema@.reason('effect_in_use', u.run_id::text)
                WHEN i.kind = 'remote_cancel' AND NOT (o.status = 'dispatching'
                         OR (o.status = 'unknown' AND o.attempts <> o.attempts_not_sent))
-                   THEN 'the call is not in progress; its status is ' || o.status
+                   THEN @schema@.reason('not_in_progress', o.status)
                WHEN i.kind = 'remote_cancel' AND EXISTS (SELECT FROM @schema@.later_names(o))
-                   THEN 'a later run has the same effect, under the same key'
+                   THEN @schema@.reason('effect_in_later_run')
                WHEN i.kind = 'remote_cancel' AND t <= @schema@.sent_until(o)
-                   THEN 'the call could arrive after its cancellation; wait until ' || @schema@.sent_until(o)
-               WHEN i.body IS NULL OR coalesce(i.digest, '') = '' THEN 'a required field is missing'
+                   THEN @schema@.reason('call_may_arrive', @schema@.sent_until(o)::text)
+               WHEN i.body IS NULL OR coalesce(i.digest, '') = '' THEN @schema@.reason('field_missing')
                WHEN coalesce(i.capability, 'none') NOT IN ('idempotency_key', 'deterministic_id', 'query', 'none', 'safe_to_repeat')
-                   THEN 'unknown capability'
-               WHEN length(n.name) > 200 THEN 'the new operation_id would exceed 200 characters'
+                   THEN @schema@.reason('unknown_capability')
+               WHEN length(n.name) > 200 THEN @schema@.reason('undo_id_too_long')
                WHEN i.external_key NOT IN (n.name, @schema@.operation_key(r.tenant_id, r.first_run_id, n.step, o.effect_version))
-                   THEN 'external_key must be its operation_id, or that of the submission''s first run' END AS why
+                   THEN @schema@.reason('wrong_external_key') END AS why
               FROM unnest(p_operation_ids, p_kind, p_tool, p_body, p_digest, p_capability, p_external_key) WITH ORDINALITY
                    AS i(operation_id, kind, tool, body, digest, capability, external_key, ord)
               LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id

@@ -99,16 +99,16 @@ BEGIN
                           WHEN d.undo_state = d.effect THEN 'ok'
                           WHEN d.is_stale THEN 'stale'
                           WHEN d.why IS NOT NULL THEN 'not_allowed' ELSE 'apply' END ORDER BY d.ord),
-           array_agg(d.why ORDER BY d.ord)
+           array_agg(@schema@.explain_reason(d.why) ORDER BY d.ord)
       INTO v_outcomes, v_details
       FROM (SELECT i.ord, i.effect, o.operation_id AS target, o.undo_state, o.revision IS DISTINCT FROM i.revision AS is_stale, CASE
                WHEN NOT (@schema@.undo_is_open(o) OR coalesce(o.undo_state IN ('due', 'gone', 'stands'), false))
-                   THEN 'the operation has no failed compensation and no accepted remote cancellation'
-               WHEN o.status IN ('dispatching', 'unknown') THEN 'its outcome is unknown; run holdfast op resolve first'
-               WHEN o.status <> 'succeeded' THEN 'it had no effect'
+                   THEN @schema@.reason('no_open_undo')
+               WHEN o.status IN ('dispatching', 'unknown') THEN @schema@.reason('outcome_unknown')
+               WHEN o.status <> 'succeeded' THEN @schema@.reason('no_effect')
                WHEN i.effect = 'gone' AND @schema@.counted_on_by(o) IS NOT NULL
-                   THEN 'run ' || @schema@.counted_on_by(o) || ' of the same submission depends on its effect'
-               ELSE @schema@.explain_reason(@schema@.revision_problem(o)) END AS why
+                   THEN @schema@.reason('effect_in_use', @schema@.counted_on_by(o)::text)
+               ELSE @schema@.revision_problem(o) END AS why
               FROM unnest(p_operation_ids, p_revisions, p_effect) WITH ORDINALITY AS i(operation_id, revision, effect, ord)
               LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id) d;
 
