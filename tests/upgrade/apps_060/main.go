@@ -28,6 +28,7 @@ func act(task string) (string, error) {
 }
 
 func main() {
+	//lint:ignore SA1019 Release 0.6.0 runs this program too.
 	app := hf.NewApp(hf.AppOpts{Defaults: "0.6"})
 	pay := hf.NewTool(app, "go_pay", func(_ context.Context, op *hf.Operation, _ object) (string, error) {
 		return act(op.TaskID)
