@@ -151,14 +151,19 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN CASE p_verdict
         WHEN 'missing' THEN CASE WHEN p_status_in_kafka <> 'continued'
-            THEN 'The run has ended and its result is in Kafka, but the database has no record of it. Submitting it again starts a new run.'
+            THEN 'The run has ended and its result is in Kafka, but the database has no record of it. '
+                 'Submitting it again starts a new run.'
             ELSE 'The run has not come back. If it is still needed, submit it again, or repeat its retry.' END
         WHEN 'unreached' THEN 'No run accounts for this call, so new calls of its task wait. Check its effect.'
-        WHEN 'writes_lost' THEN 'The task has finished, but the writes of this transactional call, signal or cancellation may be gone. Check them.'
-        WHEN 'rollback_unfinished' THEN 'Its rollback may be incomplete. Check which effects still stand before you undo any.'
+        WHEN 'writes_lost' THEN 'The task has finished, but the writes of this transactional call, signal or '
+                                'cancellation may be gone. Check them.'
+        WHEN 'rollback_unfinished' THEN 'Its rollback may be incomplete. Check which effects still stand before '
+                                        'you undo any.'
             || coalesce(' Only Kafka has these calls: ' || @schema@.forgotten_calls(ARRAY[p_run_id]) || '.', '')
-        WHEN 'output_lost' THEN 'The output was too large for Kafka. A parent waits, and receives null if you dismiss this.'
-        WHEN 'key_stopped' THEN 'Kafka lacks the state or an event of the key, so it has stopped. Check the state; dismissing resumes the key.'
+        WHEN 'output_lost' THEN 'The output was too large for Kafka. A parent waits, and receives null if you '
+                                'dismiss this.'
+        WHEN 'key_stopped' THEN 'Kafka lacks the state or an event of the key, so it has stopped. '
+                                'Check the state; dismissing resumes the key.'
         WHEN 'forked' THEN 'It has ended differently in the database.'
     END;
 END $$;

@@ -48,7 +48,8 @@ BEGIN
                                    WHEN @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN 'not_allowed'
                                    WHEN d.rolling_back OR d.doubt IS NOT NULL THEN 'unsettled_operations' ELSE 'created' END,
                    'unsettled', coalesce(d.doubt, '{}'),
-                   'warning', @schema@.explain_reason(@schema@.retry_warning(r.run_id)), 'signals', @schema@.signal_facts(r.run_id),
+                   'warning', @schema@.explain_reason(@schema@.retry_warning(r.run_id)),
+                   'signals', @schema@.signal_facts(r.run_id),
                    'resumes', (SELECT s.run_id FROM @schema@.agent_runs s
                                WHERE s.run_id = @schema@.resume_source(r.run_id) AND s.checkpoint <> '{}'),
                    'calls', (SELECT coalesce(jsonb_agg(jsonb_build_object('name', o.step_id, 'tool_name', o.tool_name,

@@ -11,8 +11,8 @@ LANGUAGE sql STABLE AS $$
     WHERE c.run_id = p_run_id ORDER BY r.created_at DESC LIMIT 1
 $$;
 
--- child_retry_warning: a reason if the run belongs to a child task that is not detached. The parent's operation settles once, with
--- the result of the run that it started, unless that stops its key or is still open.
+-- child_retry_warning: a reason if the run belongs to a child task that is not detached. The parent's operation
+-- settles once, with the result of the run that it started, unless that stops its key or is still open.
 CREATE OR REPLACE FUNCTION @schema@.child_retry_warning(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN

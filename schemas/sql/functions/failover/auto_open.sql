@@ -1,6 +1,7 @@
 -- failover.auto_open. A pod supplies the comparison with Kafka; every other condition for opening the gate is decided here.
 
--- failover_state(OUT state, OUT why): idle (no promotion, or the gate was closed explicitly), wait (with a reason) or audit.
+-- failover_state(OUT state, OUT why): idle (no promotion, or the gate was closed explicitly),
+-- wait (with a reason) or audit.
 CREATE OR REPLACE FUNCTION @schema@.failover_state(OUT state text, OUT why jsonb)
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
@@ -14,7 +15,8 @@ BEGIN
                WHEN w.open_at IS NULL THEN @schema@.reason('auto_open_unused')
                -- The audit follows the wait, so that it sees what those claims wrote to Kafka.
                WHEN @schema@.history_in_doubt() AND c.lost_claims_until > clock_timestamp()
-                   THEN @schema@.reason('audit_awaits_claims', to_char(c.lost_claims_until AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'))
+                   THEN @schema@.reason('audit_awaits_claims',
+                                         to_char(c.lost_claims_until AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'))
            END
       INTO STRICT why FROM @schema@.control c, @schema@.failover_watch w;
     state := CASE WHEN why IS NULL THEN 'audit' ELSE 'wait' END;

@@ -74,7 +74,8 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (
         SELECT coalesce(jsonb_agg(
-                   jsonb_strip_nulls(to_jsonb(x) || jsonb_build_object('detail', @schema@.explain_loss(x.verdict, x.status_in_kafka, x.run_id)))
+                   jsonb_strip_nulls(to_jsonb(x) || jsonb_build_object('detail',
+                       @schema@.explain_loss(x.verdict, x.status_in_kafka, x.run_id)))
                    ORDER BY x.handler, x.tenant_id, x.task_id, x.verdict), '[]')
         FROM ((SELECT f.verdict, f.tenant_id, f.task_id, f.run_id, f.operation_id, f.status AS status_in_kafka, f.handler,
                       (SELECT e.label FROM @schema@.entities e WHERE e.key = f.key AND @schema@.sees_values()) AS key

@@ -44,8 +44,8 @@ BEGIN
     PERFORM @schema@.cancel_operations(p_t, v_ids);
 END $$;
 
--- cancel_outlook: what happens to this operation when its run is cancelled, as a reason. It never says that a call which
--- may have been sent was not executed.
+-- cancel_outlook: what happens to this operation when its run is cancelled, as a reason. It never says that a call
+-- which may have been sent was not executed.
 CREATE OR REPLACE FUNCTION @schema@.cancel_outlook(o @schema@.tool_operations) RETURNS jsonb
 LANGUAGE sql STABLE AS $$
 SELECT @schema@.reason(CASE

@@ -114,13 +114,16 @@ BEGIN
     v_refusal := CASE
         WHEN v_runs IS NULL THEN @schema@.reason('no_such_task', v_tenant)
         WHEN v_parent IS NOT NULL THEN @schema@.reason('parent_has_copies', v_parent)
-        WHEN 'active' = ANY (v_blockers) OR v_tasks <> @schema@.task_family(v_tenant, v_task) THEN @schema@.reason('family_active')
+        WHEN 'active' = ANY (v_blockers) OR v_tasks <> @schema@.task_family(v_tenant, v_task)
+            THEN @schema@.reason('family_active')
         WHEN 'stopped' = ANY (v_blockers) THEN @schema@.reason('family_stops_key')
         WHEN (SELECT bool_or(@schema@.holds_state(x)) FROM unnest(v_own) x) THEN @schema@.reason('output_is_state')
         WHEN 'unsettled' = ANY (v_blockers) THEN @schema@.reason('family_unsettled')
-        WHEN EXISTS (SELECT FROM @schema@.outbox_events v WHERE v.run_id = ANY (v_runs)) THEN @schema@.reason('events_unpublished') END;
+        WHEN EXISTS (SELECT FROM @schema@.outbox_events v WHERE v.run_id = ANY (v_runs))
+            THEN @schema@.reason('events_unpublished') END;
     IF v_refusal IS NULL THEN
-        v_refusal := CASE WHEN NOT @schema@.erase_events(v_tenant, v_tasks) THEN @schema@.reason('event_in_delivery') END;
+        v_refusal := CASE WHEN NOT @schema@.erase_events(v_tenant, v_tasks)
+            THEN @schema@.reason('event_in_delivery') END;
     END IF;
     IF v_refusal IS NOT NULL THEN
         RETURN QUERY SELECT jsonb_build_object(

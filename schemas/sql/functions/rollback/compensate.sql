@@ -72,7 +72,8 @@ BEGIN
                WHEN @schema@.is_erased(o.run_id) THEN @schema@.reason('payloads_erased')
                WHEN o.compensates IS NOT NULL THEN @schema@.reason('undo_of_undo')
                WHEN coalesce(i.tool, '') = '' OR i.tool IS DISTINCT FROM o.declaration ->> (i.kind || '_tool')
-                   THEN @schema@.reason(CASE WHEN o.declaration ->> (i.kind || '_tool') IS NULL THEN 'no_undo_tool' ELSE 'other_undo_tool' END,
+                   THEN @schema@.reason(CASE WHEN o.declaration ->> (i.kind || '_tool') IS NULL THEN 'no_undo_tool'
+                                             ELSE 'other_undo_tool' END,
                                         i.kind, o.declaration ->> (i.kind || '_tool'))
                WHEN i.kind = 'compensate' AND o.status <> 'succeeded' THEN @schema@.reason('not_succeeded', o.status)
                WHEN EXISTS (SELECT FROM @schema@.same_effect(o) x WHERE x.undo_state = 'gone')

@@ -55,7 +55,8 @@ BEGIN
         RETURN;
     END IF;
     SELECT c.detail INTO v_why FROM @iface@.compensate(ARRAY[p_operation_id], '{compensate}', ARRAY[o.tool], ARRAY[jsonb '{}'],
-                                                       ARRAY[o.request_digest], '{none}', '{NULL}', '{NULL}', '{on_cancel}') c
+                                                       ARRAY[o.request_digest], '{none}', '{NULL}', '{NULL}',
+                                                       '{on_cancel}') c
     WHERE c.outcome = 'not_allowed';
     IF FOUND THEN
         PERFORM FROM @iface@.undo_refused(ARRAY[p_operation_id], '{compensate}', ARRAY[v_why]);
