@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 4.4)
-project(holdfast VERSION 0.10.0 LANGUAGES C)
+project(holdfast VERSION 0.11.0 LANGUAGES C)
 
 # Build type and tests are chosen by the presets (CMakePresets.json); a plain configure builds a release.
 if(NOT CMAKE_BUILD_TYPE)

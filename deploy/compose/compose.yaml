@@ -42,7 +42,7 @@ services:
 
   sidecar:
     profiles: [sidecar]
-    image: holdfast:0.10.0
+    image: holdfast:0.11.0
     command: [run, --set, worker.app.listen=/run/holdfast/worker.sock, --set, worker.app.listen_access=all]
     environment:
       <<: *environment

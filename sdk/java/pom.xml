@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>holdfast</groupId>
   <artifactId>holdfast-sdk</artifactId>
-  <version>0.10.0</version>
+  <version>0.11.0</version>
   <name>holdfast SDK</name>
   <description>Durable tasks and side effects for holdfast</description>
 

@@ -2,7 +2,7 @@ module guides
 
 go 1.27.0
 
-require holdfast.local/holdfast v0.10.0
+require holdfast.local/holdfast v0.11.0
 
 require (
 	github.com/klauspost/compress v1.21.1 // indirect

@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>holdfast</groupId>
   <artifactId>holdfast-spring-boot-starter</artifactId>
-  <version>0.10.0</version>
+  <version>0.11.0</version>
   <name>holdfast Spring Boot starter</name>
   <description>Runs holdfast tasks and tools in a Spring Boot application</description>
 

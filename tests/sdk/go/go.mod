@@ -5,7 +5,7 @@ go 1.27.0
 require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/twmb/franz-go v1.22.6
-	holdfast.local/holdfast v0.10.0
+	holdfast.local/holdfast v0.11.0
 )
 
 require (
