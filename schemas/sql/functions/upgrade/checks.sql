@@ -51,15 +51,11 @@ BEGIN
             WHERE run.status IN ('pending', 'running')) END;
 END $$;
 
--- upgrade_changes: returns what an upgrade from the schema version p_version changes without a change of the program.
--- Each row has a kind of subject, the names of those subjects, and their upgrade step.
-CREATE OR REPLACE FUNCTION @schema@.upgrade_changes(p_version integer)
+-- changes_of_0_10: the rows of upgrade_changes() for an upgrade from a release before 0.10.0.
+CREATE OR REPLACE FUNCTION @schema@.changes_of_0_10(p_version integer)
 RETURNS TABLE (subject text, names text[], step text)
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF p_version > 95 THEN -- later than release 0.9.0
-        RETURN;
-    END IF;
     RETURN QUERY
     SELECT format('%ss with the behaviour of %s', change.kind, change.defaults),
            array_agg(used.name ORDER BY used.name), change.step
@@ -106,5 +102,26 @@ BEGIN
         WHERE schedule.overlap = 'allow' AND schedule.declared_until IS NOT NULL
           AND used.declaration #> '{flow,batch_size}' IS NULL
         HAVING count(*) > 0;
+    END IF;
+END $$;
+
+-- changes_of_0_11: the rows of upgrade_changes() for an upgrade from a release before 0.11.0.
+CREATE OR REPLACE FUNCTION @schema@.changes_of_0_11()
+RETURNS TABLE (subject text, names text[], step text)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+END $$;
+
+-- upgrade_changes: returns what an upgrade from the schema version p_version changes without a change of the program.
+-- Each row has a kind of subject, the names of those subjects, and their upgrade step.
+CREATE OR REPLACE FUNCTION @schema@.upgrade_changes(p_version integer)
+RETURNS TABLE (subject text, names text[], step text)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF p_version <= 95 THEN -- release 0.9.0
+        RETURN QUERY SELECT * FROM @schema@.changes_of_0_10(p_version);
+    END IF;
+    IF p_version <= 102 THEN -- release 0.10.0
+        RETURN QUERY SELECT * FROM @schema@.changes_of_0_11();
     END IF;
 END $$;
