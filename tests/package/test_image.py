@@ -69,6 +69,12 @@ def test_python_image_runs_a_task_on_a_read_only_root(images, site):
     assert pod.wait(PATIENCE) == 0
 
 
+def test_python_trusts_the_authorities_of_the_system(images, tmp_path):
+    script = "import os, ssl; print(*map(os.path.realpath, ssl.get_default_verify_paths()[:2]))"
+    paths = run(*images["app"].command(tmp_path / "app", ["python", "-c", script]))
+    assert paths.split() == ["/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/certs"]
+
+
 @contextlib.contextmanager
 def network():
     """Yields the PID of a process in an empty network namespace."""
