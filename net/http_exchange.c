@@ -139,6 +139,20 @@ static void append(char **buffer, size_t *n, size_t *capacity, const char *p, si
     *n += more;
 }
 
+// A line that starts with white space continues the previous one, after one space (RFC 9112, 5.2).
+static void unfold(struct http_exchange *x, const char *line, size_t n)
+{
+    while (x->head_n > 0 && strchr("\r\n \t", x->head[x->head_n - 1]) != NULL) {
+        x->head_n--;
+    }
+    while (n > 0 && (*line == ' ' || *line == '\t')) {
+        line++;
+        n--;
+    }
+    append(&x->head, &x->head_n, &x->head_capacity, " ", 1);
+    append(&x->head, &x->head_n, &x->head_capacity, line, n);
+}
+
 static size_t on_header(char *line, size_t one, size_t n, void *opaque)
 {
     (void)one;
@@ -151,7 +165,11 @@ static size_t on_header(char *line, size_t one, size_t n, void *opaque)
     if (n >= 5 && memcmp(line, "HTTP/", 5) == 0) {
         x->head_n = 0; // a new response: the one before it was an interim one
     }
-    append(&x->head, &x->head_n, &x->head_capacity, line, n);
+    if (n > 0 && (line[0] == ' ' || line[0] == '\t')) {
+        unfold(x, line, n);
+    } else {
+        append(&x->head, &x->head_n, &x->head_capacity, line, n);
+    }
     return n;
 }
 

@@ -27,7 +27,8 @@ answer; every other path executes on each request.
 Faults: ok; hang (execute, answer after /_release); close_before (close without executing); close_after (execute, close
 without an answer; on a kept-alive connection this is what makes an ordinary client send again); reset_after (the same
 by RST); half (execute, half of the promised body); drip (execute, one byte a delay_ms for ever); endless (a body
-without end); head_flood (headers without end); continue_flood (interim responses without end); garbage (execute,
+without end); head_flood (headers without end); continue_flood (interim responses without end); folded (a header on
+three lines); garbage (execute,
 something that is not HTTP); redirect (302 to /redirected).
 """
 import argparse
@@ -243,6 +244,9 @@ async def misbehave(remote, writer, request, plan, connection):
     if fault == "half":
         writer.write(head(200, 1000) + b'{"id":')
         await writer.drain()
+        return False
+    if fault == "folded":
+        writer.write(head(200, 0).replace(b"r-1", b"r-1, \r\n  r-2,\r\n\tr-3"))
         return False
     if fault == "garbage":
         writer.write(b"\x00\x01 this is not HTTP\r\n\r\n")

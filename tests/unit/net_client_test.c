@@ -223,6 +223,14 @@ static void test_answer_is_whole(void **state)
     assert_true(ledger_has("\"by_key\": {\"k1\": 1}"));
 }
 
+static void test_folded_header_is_whole(void **state)
+{
+    (void)state;
+    struct kept kept = send_key("/pay?fault=folded", "k1");
+    assert_string_equal(kept.header, "r-1, r-2, r-3");
+    text_free(&kept.body);
+}
+
 static void test_connection_is_kept_unless_own(void **state)
 {
     (void)state;
@@ -527,6 +535,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(test_time_spent_on_large_responses_extends_a_timeout_within_the_claim),
         CASE(test_answer_is_whole),
+        CASE(test_folded_header_is_whole),
         CASE(test_connection_is_kept_unless_own),
         CASE(test_large_body_without_expect),
         CASE(test_hundreds_at_once),
