@@ -1,17 +1,17 @@
 // Reads the headers of a response, and interprets Retry-After, the charset and URLs.
 #include "net/http_exchange_int.h"
 
-#include <iconv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "base/redact.h"
+#include "base/unicode.h"
 
 #define DIGITS "0123456789"
 
-enum { RETRY_AFTER_MAX_S = 24 * 3600, CHARSET_MAX = 40, UTF8_MAX = 4 };
+enum { RETRY_AFTER_MAX_S = 24 * 3600, CHARSET_MAX = 40 };
 
 // The next header of that name at or after *at, which is moved past it.
 static struct span next_header(const struct http_exchange *x, const char *name, size_t *at)
@@ -49,17 +49,10 @@ struct span http_answer_redact(const struct http_answer *answer, struct span tex
 // The null span if the charset is not supported, or the bytes are not valid in it.
 static struct span to_utf8(struct span bytes, const char *charset, struct arena *arena)
 {
-    iconv_t converter = iconv_open("UTF-8", charset);
-    if ((intptr_t)converter == -1)
-        return SPAN_NULL;
-    size_t in_left = bytes.n, out_left = bytes.n * UTF8_MAX;
-    char *in = NULL, *text = arena_alloc(arena, out_left + 1), *out = text;
-    memcpy((void *)&in, (const void *)&bytes.p, sizeof in); // iconv() lacks the const
-    // The second call writes a last letter that could still have been combined with an accent.
-    bool valid = iconv(converter, &in, &in_left, &out, &out_left) != (size_t)-1 &&
-                 iconv(converter, NULL, NULL, &out, &out_left) != (size_t)-1;
-    (void)iconv_close(converter);
-    return valid ? (struct span){text, (size_t)(out - text)} : SPAN_NULL;
+    struct unicode_decoder decoder CLEANUP(unicode_decoder_free) = {.charset = charset};
+    struct text text CLEANUP(text_free) = TEXT_EMPTY;
+    return unicode_decode(&decoder, bytes, true, &text) ? arena_dup(arena, text_span(&text))
+                                                        : SPAN_NULL;
 }
 
 struct span http_answer_header_text(const struct http_answer *answer, const char *name,
@@ -88,7 +81,8 @@ struct span http_answer_decode(const struct http_answer *answer, struct arena *a
     charset = arena_dup_text(arena, name);
     if (name.n == 0 || name.n > CHARSET_MAX || strcasecmp(charset, "utf-8") == 0)
         return SPAN_NULL;
-    return to_utf8(answer->body, charset, arena);
+    // Without a mark, browsers and .NET mean little-endian by this name, and ICU big-endian.
+    return to_utf8(answer->body, strcasecmp(charset, "utf-16") == 0 ? "UTF-16LE" : charset, arena);
 }
 
 static bool copy_header(const struct http_answer *answer, const char *name, char *ret, size_t size)

@@ -24,7 +24,6 @@ def install_toolchain(folder: Path) -> None:
     # Licence texts and unmodified files are only in the package cache, so it must last as long as the toolchain.
     cache = {"CONDA_PKGS_DIRS": str(WORK / "conda-packages")}
     run("micromamba", "create", "-qy", "-p", folder, "--override-channels", "-c", "conda-forge", *pins, env=cache)
-    (folder / "include/iconv.h").unlink()  # the server uses glibc's
     copy(Path("/usr/include/csv.h"), folder / "include/csv.h")
     copy(CSV_LIBRARY, folder / "lib" / CSV_LIBRARY.name)
 

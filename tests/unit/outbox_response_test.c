@@ -187,6 +187,15 @@ static void a_body_is_decoded_by_its_declared_charset(void **state)
                      .body = "\xff\xfe[\0]\0", .body_bytes = 6)
                     .result,
                 "[]");
+    assert_span(CALL(.status = 200, .head = "Content-Type: application/json; charset=UTF-16",
+                     .body = "[\0]\0", .body_bytes = 4)
+                    .result,
+                "[]");
+    // The second byte of the third letter is also 0x5C.
+    assert_span(CALL(.status = 200, .head = "Content-Type: application/json; charset=Shift_JIS",
+                     .body = "[\"\x8e\x52\x93\x63\x95\x5c\\n\\/~\"]")
+                    .result,
+                "[\"山田表\\n/~\"]");
     static const char *const unusable[] = {"", "; charset=utf-8", "; charset=nonsense",
                                            "; charset=ascii//IGNORE"};
     for (size_t i = 0; i < COUNT_OF(unusable); i++) {
