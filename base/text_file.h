@@ -1,4 +1,4 @@
-// Turns the bytes of a file that a user saved or typed into UTF-8 text, with ICU.
+// Reads a file that a user saved or typed as UTF-8 text.
 //
 // A byte-order mark names the encoding, and is removed. A file without one is UTF-8. Nothing is
 // guessed: the same byte is a different letter in each Windows code page.
@@ -8,26 +8,23 @@
 
 #include <stdio.h>
 
-#include "base/arena.h"
-#include "base/text.h"
+#include "base/unicode.h"
 
-#define TEXT_FILE_REPLACEMENT "\uFFFD"
-
-// Set `bytes`, and optionally `replace`. Zero the rest.
+// Set `bytes`, and zero the rest.
 struct text_file {
-    FILE *bytes;  // borrowed
-    bool replace; // bytes that are invalid in the encoding become U+FFFD instead of an error
+    FILE *bytes; // borrowed
 
-    bool replaced; // that has happened
-    int error;     // EILSEQ: invalid bytes; EINVAL: a NUL; EFBIG: too large; or that of a read
+    int error;   // EILSEQ: invalid bytes; EINVAL: a NUL; EFBIG: too large; or that of a read
+    size_t line; // of EILSEQ in text_file_read(), from 1
 
-    struct text_decoder *decoder;
+    struct unicode_decoder decoder;
+    bool finished;
 };
 
 // Appends the next piece of text, of at most 32 KiB, to `out`. False at the end of the file, or
 // with `error` set. The text before an error is returned first.
 MUST_CHECK bool text_file_next(struct text_file *f, struct text *out);
-// Frees the decoder and erases its buffers. It does not close `bytes`.
+// Frees the decoder. It does not close `bytes`.
 void text_file_free(struct text_file *f);
 
 // Reads the rest of the file into the arena, followed by a NUL, and frees the decoder. `max_bytes`

@@ -145,6 +145,7 @@ bool config_load(const struct config_source *source, struct config **ret, struct
     config_read_environment(&l);
     for (size_t i = 0; i < source->n_sets; i++)
         config_read_set(&l, source->sets[i]);
+    config_check_invisible(&l);
 
     if (!finish_loading(&l, before))
         return false;

@@ -81,11 +81,17 @@ bool config_keeps_quotes(const char *name);
 /* NULL: no table has it. `section` is "lease" or "tool.pay". */
 const struct option *config_find_option(const char *section, const char *name);
 enum { MAX_SECRET_BYTES = 65535 };
-/* config_slurp with another limit. A comment may be in any encoding, so with `has_comments` invalid
- * bytes become U+FFFD instead of an error. */
-char *config_read_text(struct arena *arena, const char *path, size_t max_bytes, bool has_comments);
+/* config_slurp with another limit. `ret_line` (may be NULL) is set for EILSEQ. */
+char *config_read_text(struct arena *arena, const char *path, size_t max_bytes, size_t *ret_line);
 /* config_secret_read, in the arena. */
-const char *config_reread(struct arena *arena, const char *file, bool has_comments);
+const char *config_reread(struct arena *arena, const char *file);
+/* invisible.c. These name an invisible character, and never quote the value. */
+void config_check_invisible(struct loading *l); /* in every setting */
+void config_warn_invisible(struct loading *l, const char *origin, const char *what,
+                           const char *value);
+/* False after an error. */
+bool config_refuse_invisible(struct loading *l, const char *origin, const char *what,
+                             const char *value);
 void config_read_environment(struct loading *l);
 void config_read_set(struct loading *l, const char *set);
 /* The whole file without trailing line ends; NULL with errno for text_file_problem(). Arena. */

@@ -18,6 +18,7 @@ enum {
     MAX_ERRORS = 50,
 };
 
+#define BYTE_ORDER_MARK "\uFEFF"
 #define BLANKS " \t\r\f\v"
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.-"
 
@@ -47,16 +48,6 @@ static void syntax_error(struct reader *r, const char *message)
 {
     config_error(r->l, here(r), "%s", message);
     r->errors++;
-}
-
-// Only a comment may have bytes that are not UTF-8. Reports an error otherwise.
-static bool is_decoded(struct reader *r, const char *origin, const char *text)
-{
-    if (strstr(text, TEXT_FILE_REPLACEMENT) == NULL)
-        return true;
-    config_error(r->l, origin, "%s", text_file_problem(EILSEQ));
-    r->errors++;
-    return false;
 }
 
 // Never quotes the value: it may be a secret.
@@ -176,10 +167,7 @@ static void finish_setting(struct reader *r)
             warn(r, r->origin,
                  "${...} is not expanded; use a HOLDFAST_ environment variable, an option ending "
                  "in _env, or --set");
-        if (strstr(value, "\xC2\xA0") != NULL)
-            warn(r, r->origin, "the value contains a no-break space (U+00A0); use a plain space");
-        if (is_decoded(r, r->origin, value))
-            config_add_setting(r->l, r->section, r->name, value, r->origin);
+        config_add_setting(r->l, r->section, r->name, value, r->origin);
     }
     r->name = NULL;
 }
@@ -232,6 +220,8 @@ static void begin_setting(struct reader *r, const char *name, char *value)
 
 static void read_line(struct reader *r, char *raw)
 {
+    if (span_starts_with(span_of(raw), SPAN_LIT(BYTE_ORDER_MARK))) // of a file that was appended
+        raw += strlen(BYTE_ORDER_MARK);
     char *line = trim(raw);
     if (line[0] == '\0' || line[0] == ';' || line[0] == '#')
         return;
@@ -242,13 +232,16 @@ static void read_line(struct reader *r, char *raw)
     finish_setting(r);
     bool is_section = line[0] == '[';
     size_t end = strcspn(line, is_section ? "]" : "=:");
-    if (end >= comment_at(line, ';')) {
+    bool is_complete = end < comment_at(line, ';');
+    line[end] = '\0';
+    if (!config_refuse_invisible(r->l, here(r), "the line", line)) {
+        r->errors++;
+        return;
+    }
+    if (!is_complete) {
         syntax_error(r, "expected [section] or name = value");
         return;
     }
-    line[end] = '\0';
-    if (!is_decoded(r, here(r), line))
-        return;
     if (!is_section)
         begin_setting(r, trim(line), line + end + 1);
     else if (end > MAX_SECTION_BYTES)
@@ -259,10 +252,12 @@ static void read_line(struct reader *r, char *raw)
 
 bool config_read_file(struct loading *l, const char *path)
 {
-    char *text = config_read_text(l->arena, path, MAX_FILE_BYTES, true);
+    size_t line = 0;
+    char *text = config_read_text(l->arena, path, MAX_FILE_BYTES, &line);
     if (text == NULL) {
-        config_error(l, path, "%s",
-                     errno == EFBIG ? "the file is larger than 8 MiB" : text_file_problem(errno));
+        int error = errno;
+        config_error(l, error == EILSEQ ? arena_printf(l->arena, "%s:%zu", path, line) : path, "%s",
+                     error == EFBIG ? "the file is larger than 8 MiB" : text_file_problem(error));
         return false;
     }
     const char *line_end = strchr(text, '\n') != NULL ? "\n" : "\r";

@@ -55,7 +55,8 @@ static void load_key(struct loading *l, struct config_key *key)
     char *digits = arena_dup_text(l->arena, span_of(value));
     for (size_t n = strlen(digits); n > 0 && strchr(" \t\r\n", digits[n - 1]) != NULL;)
         digits[--n] = '\0';
-    if (!from_hex(digits, key->bytes) && !from_base64(digits, key->bytes))
+    if (config_refuse_invisible(l, place, arena_printf(l->arena, "%s: the key", section), digits) &&
+        !from_hex(digits, key->bytes) && !from_base64(digits, key->bytes))
         config_error(l, place,
                      "%s: the key must be 32 bytes in base64 (44 characters) or hexadecimal (64);"
                      " generate one with: openssl rand -base64 32",

@@ -98,6 +98,17 @@ const char *config_variable(const struct loading *l, const char *name)
     return NULL;
 }
 
+/* The keys of stored calls depend on key_secret as it is, so that gets only a warning. */
+static bool is_usable_secret(struct loading *l, const char *section, const char *what,
+                             const char *value)
+{
+    const char *name = arena_printf(l->arena, "the %s", what);
+    if (strcmp(what, "key_secret") != 0)
+        return config_refuse_invisible(l, section, name, value);
+    config_warn_invisible(l, section, name, value);
+    return true;
+}
+
 const char *load_secret(struct loading *l, const char *section, const char *what, const char *env,
                         const char *file)
 {
@@ -113,8 +124,8 @@ const char *load_secret(struct loading *l, const char *section, const char *what
         config_error(l, section, "cannot read %s (%s_file): %s", file, what,
                      text_file_problem(errno));
     if (value && !is_header_value(value))
-        config_error(l, section, "the %s has control characters in it", what);
-    else if (value)
+        config_error(l, section, "the %s has control characters in it, or a second line", what);
+    else if (value && is_usable_secret(l, section, what, value))
         return arena_dup_text(l->arena, span_of(value));
     return "";
 }

@@ -15,20 +15,20 @@ const char *config_secret_file(const struct config *cfg, const char *section, co
     return s != NULL ? s->file : NULL;
 }
 
-const char *config_reread(struct arena *arena, const char *file, bool has_comments)
+const char *config_reread(struct arena *arena, const char *file)
 {
     struct stat status;
     // Opening a pipe a second time would block.
     if (file == NULL || stat(file, &status) != 0 || !S_ISREG(status.st_mode))
         return NULL;
-    const char *value = config_read_text(arena, file, MAX_SECRET_BYTES, has_comments);
+    const char *value = config_slurp(arena, file);
     return value != NULL && *value != '\0' ? value : NULL;
 }
 
 char *config_secret_read(const char *file)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    return memory_copy_text(config_reread(arena, file, false));
+    return memory_copy_text(config_reread(arena, file));
 }
 
 struct latest_secret {
@@ -57,7 +57,10 @@ const char *config_secret_latest(struct arena *arena, const char *file)
     // A pipe can be read only once, at the start.
     if (file == nullptr || *file == '\0' || (stat(file, &status) == 0 && S_ISFIFO(status.st_mode)))
         return nullptr;
-    const char *value = config_reread(arena, file, false);
+    const char *value = config_reread(arena, file);
+    const char *invisible = unicode_invisible(span_of(value), arena);
+    if (invisible != nullptr)
+        value = nullptr;
     pthread_mutex_lock(&latest_lock);
     struct latest_secret *s = latest_of(file);
     bool warn = value == nullptr && !s->warned;
@@ -69,11 +72,15 @@ const char *config_secret_latest(struct arena *arena, const char *file)
         value = arena_dup_text(arena, span_of(s->value));
     }
     pthread_mutex_unlock(&latest_lock);
-    if (warn)
-        log_event(LOG_WARN, "config.warning",
-                  LOG_TEXT("detail", arena_printf(arena,
-                                                  "%s is missing, empty or not valid text, so its "
-                                                  "previous secret is still used",
-                                                  file)));
+    if (warn) {
+        const char *problem =
+            invisible != nullptr
+                ? arena_printf(arena, "contains the invisible character %s", invisible)
+                : "is missing, empty or not valid text";
+        log_event(
+            LOG_WARN, "config.warning",
+            LOG_TEXT("detail", arena_printf(arena, "%s %s, so its previous secret is still used",
+                                            file, problem)));
+    }
     return value;
 }

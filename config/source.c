@@ -24,9 +24,9 @@ void config_add_setting(struct loading *l, const char *section, const char *name
         arena_dup_text(l->arena, span_of(value)), arena_dup_text(l->arena, span_of(origin)), NULL};
 }
 
-char *config_read_text(struct arena *arena, const char *path, size_t max_bytes, bool has_comments)
+char *config_read_text(struct arena *arena, const char *path, size_t max_bytes, size_t *ret_line)
 {
-    struct text_file file = {.bytes = fopen(path, "re"), .replace = has_comments};
+    struct text_file file = {.bytes = fopen(path, "re")};
     if (file.bytes == NULL)
         return NULL;
     struct span all = text_file_read(&file, max_bytes, arena);
@@ -34,13 +34,15 @@ char *config_read_text(struct arena *arena, const char *path, size_t max_bytes, 
     char *text = (char *)(uintptr_t)all.p; /* the arena's own copy */
     while (all.n > 0 && (text[all.n - 1] == '\n' || text[all.n - 1] == '\r'))
         text[--all.n] = '\0';
+    if (ret_line != NULL)
+        *ret_line = file.line;
     errno = file.error;
     return text;
 }
 
 const char *config_slurp(struct arena *arena, const char *path)
 {
-    return config_read_text(arena, path, MAX_SECRET_BYTES, false);
+    return config_read_text(arena, path, MAX_SECRET_BYTES, NULL);
 }
 
 static const char prefix[] = "HOLDFAST_";

@@ -1,6 +1,7 @@
 /* The network address of a worker, with its token and TLS options. */
 #include <arpa/inet.h>
 #include <ctype.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,6 +25,17 @@ static bool parse(struct config_worker *w, struct arena *arena, bool *ret_loopba
         return false;
     *ret_loopback = v6 ? IN6_IS_ADDR_LOOPBACK(&address) : address.s6_addr[0] == IN_LOOPBACKNET;
     return true;
+}
+
+/* A token that differs unnoticed would only refuse every worker. */
+static void check_token_text(struct loading *l, const char *section, const struct config_worker *w)
+{
+    errno = 0;
+    if (config_reread(l->arena, w->token_file) == NULL && (errno == EILSEQ || errno == EINVAL))
+        config_error(l, section, "cannot read %s (token_file): %s", w->token_file,
+                     text_file_problem(errno));
+    if (config_setting(l->cfg, section, "token") == NULL) /* otherwise it has been checked */
+        config_warn_invisible(l, section, "a token", config_worker_tokens(w, l->arena));
 }
 
 /* The pod requires the token when it listens, so that other commands work without the secret. */
@@ -50,6 +62,7 @@ void config_check_worker_address(struct loading *l, const char *section, struct 
         config_normalize_list(config_find_option(section, "token"), tokens);
         w->token = tokens;
     }
+    check_token_text(l, section, w);
     struct span token;
     for (const char *list = w->token; config_next_item(&list, &token);)
         if (token.n < MIN_TOKEN || token.n > MAX_TOKEN)
@@ -62,7 +75,7 @@ const char *config_worker_tokens(const struct config_worker *w, struct arena *ar
     if (w->token_file[0] == '\0')
         return w->token;
     struct text list CLEANUP(text_free) = TEXT_EMPTY;
-    const char *text = config_reread(arena, w->token_file, true);
+    const char *text = config_reread(arena, w->token_file);
     const char *at = text != NULL ? text : "";
     for (at += strspn(at, separators); *at != '\0'; at += strspn(at, separators)) {
         size_t n = strcspn(at, *at == '#' ? "\r\n" : separators);

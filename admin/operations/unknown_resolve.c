@@ -183,7 +183,7 @@ static void apply_conditions(struct resolution *r, struct candidate *c)
     for (const struct row_condition *k = r->conditions; k < r->conditions + r->n_conditions; k++) {
         struct span cell = cell_of(r, c->row, k->column);
         bool met = statement_same_value(cell, k->value);
-        const char *damage = met ? NULL : statement_damage(&r->statement, cell);
+        const char *damage = met ? NULL : statement_damage(cell);
         if (met && statement_row_ends_before(&r->statement, c->row, column_of(r, k->column)))
             damage = "is missing, because the row ends early";
         note_damage(r, c, k->column, damage);
@@ -229,8 +229,6 @@ static struct json_node *fill_cell(void *opaque, const struct json_value *ref, s
     const char *problem = NULL;
     if (json_count(ref) != 1U + as_json)
         problem = "may have only \"as\": \"json\" beside $ref";
-    else if (statement_cannot_spell(&r->statement, column->name))
-        problem = "is not ASCII, and " STATEMENT_NOT_UTF8;
     else if (cell == NULL)
         problem = "is not a column of the row";
     else if (as_json && source->candidate->verdict != NULL &&
@@ -323,9 +321,8 @@ static bool check_unidentified_rows(struct resolution *r)
     for (size_t i = 0; i < r->statement.n; i++, arena_reset(r->scratch)) {
         struct candidate probe = {.row = &r->statement.rows[i], .verdict = r->verdict};
         struct span id = cell_of(r, probe.row, column);
-        const char *damage = statement_has_shape(id, SHAPE_MARKUP)
-                                 ? "has markup"
-                                 : statement_damage(&r->statement, id);
+        const char *damage =
+            statement_has_shape(id, SHAPE_MARKUP) ? "has markup" : statement_damage(id);
         if (statement_has_shape(id, SHAPE_PLACEHOLDER) && !is_matched(r, probe.row))
             id.n = 0;
         if (id.n > 0 && damage == NULL)
@@ -353,10 +350,6 @@ static bool read_statement(struct resolution *r)
 {
     struct arena *arena = r->admin->arena;
     const char *problem = statement_read(r->file, r->columns, r->n_columns, arena, &r->statement);
-    for (size_t i = 0; problem == NULL && i < r->n_conditions; i++)
-        if (statement_cannot_spell(&r->statement, r->conditions[i].value))
-            problem = arena_printf(arena, "\"%.*s\" is not ASCII, and " STATEMENT_NOT_UTF8,
-                                   SPAN_ARG(r->conditions[i].value));
     return problem == NULL ||
            refuse(r, arena_printf(arena, "cannot read the statement: %s", problem));
 }
@@ -379,6 +372,11 @@ static bool plan(struct resolution *r)
     }
     if (!json_bool(json_get(r->request, "absent_failed")))
         return true;
+    if (r->statement.irregular != NULL)
+        return refuse(r, arena_printf(a->arena,
+                                      "absence proves nothing while %s; correct that line, or "
+                                      "remove it if it is a title or a total",
+                                      r->statement.irregular));
     return any_row ? check_unidentified_rows(r)
                    : refuse(r, "no row matches any operation, so the file or the column may be "
                                "wrong; if all of them did fail, resolve them by filter instead");

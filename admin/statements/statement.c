@@ -1,51 +1,29 @@
-// Detects the encoding and format of a statement, and reads JSON.
+// Detects the format of a statement, and reads JSON.
 #include "admin/statements/statement_int.h"
 
 #include <ctype.h>
-#include <locale.h>
-#include <pthread.h>
-#include <wctype.h>
+#include <errno.h>
 
 #include "schemas/codec/json_stream.h"
 
 enum { ROW_BYTES = 1 << 20, FIRST_ROWS = 64 };
 
-static locale_t unicode; // null if the system lacks it; then only ASCII has case
-
-static void load_unicode(void)
+static void fold(struct span text, bool as_name, struct text *out)
 {
-    unicode = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
-}
-
-// Takes the next character, in lower case; 0 at the end. `in_name` skips ASCII punctuation.
-static wint_t next_lower(struct span *text, bool in_name)
-{
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    while (text->n > 0) {
-        const unsigned char *c = (const unsigned char *)text->p;
-        size_t n = utf8_length(c, text->n);
-        n += n == 0;
-        *text = (struct span){text->p + n, text->n - n};
-        if (n == 1 && in_name && *c < 0x80 && !isalnum(*c))
-            continue;
-        if (n == 1)
-            return (wint_t)tolower(*c);
-        wint_t code = c[0] & (0xFFU >> (n + 1));
-        for (size_t i = 1; i < n; i++)
-            code = code << 6 | (c[i] & 0x3FU);
-        pthread_once(&once, load_unicode);
-        return unicode != (locale_t)0 ? towlower_l(code, unicode) : code;
-    }
-    return 0;
+    unicode_normalize(text, UNICODE_CASELESS, out);
+    size_t kept = 0;
+    for (size_t i = 0; i < out->n; i++)
+        if (!as_name || (unsigned char)out->p[i] >= 0x80 || isalnum((unsigned char)out->p[i]))
+            out->p[kept++] = out->p[i];
+    out->n = kept;
 }
 
 static bool same_ignoring_case(struct span a, struct span b, bool as_names)
 {
-    for (;;) {
-        wint_t x = next_lower(&a, as_names), y = next_lower(&b, as_names);
-        if (x != y || x == 0)
-            return x == y;
-    }
+    struct text x CLEANUP(text_free) = TEXT_EMPTY, y CLEANUP(text_free) = TEXT_EMPTY;
+    fold(a, as_names, &x);
+    fold(b, as_names, &y);
+    return span_eq(text_span(&x), text_span(&y));
 }
 
 bool statement_same_name(struct span a, struct span b)
@@ -58,22 +36,18 @@ bool statement_same_value(struct span a, struct span b)
     return same_ignoring_case(a, b, false);
 }
 
-struct span statement_fold_case(struct span text, struct arena *arena)
+struct span statement_normalize(struct span text, enum unicode_form form, struct arena *arena)
 {
-    struct text folded CLEANUP(text_free) = TEXT_EMPTY;
-    while (text.n > 0) {
-        wint_t code = next_lower(&text, false);
-        for (int shift = code < 0x80 ? 0 : 14; shift >= 0; shift -= 7)
-            text_add_char(&folded, (char)(code < 0x80 ? code : 0x80U | ((code >> shift) & 0x7FU)));
-    }
-    return arena_dup(arena, text_span(&folded));
+    struct text normal CLEANUP(text_free) = TEXT_EMPTY;
+    unicode_normalize(text, form, &normal);
+    return arena_dup(arena, text_span(&normal));
 }
 
 struct span statement_trim(struct span text)
 {
-    // Also no-break space, zero-width space and byte-order mark.
-    static const char *const blanks[] = {" ",        "\t",           "\r",          "\n",
-                                         "\xC2\xA0", "\xE2\x80\x8B", "\xEF\xBB\xBF"};
+    // Also the end-of-file mark of DOS, no-break space, zero-width space and byte-order mark.
+    static const char *const blanks[] = {" ",    "\t",     "\r",     "\n",
+                                         "\x1A", "\u00A0", "\u200B", "\uFEFF"};
     for (size_t before = SIZE_MAX; text.n != before;) {
         before = text.n;
         for (size_t i = 0; i < COUNT_OF(blanks); i++) {
@@ -172,14 +146,6 @@ const char *statement_add_row(struct statement *s, struct statement_row row, str
     return NULL;
 }
 
-bool statement_cannot_spell(const struct statement *s, struct span text)
-{
-    for (size_t i = 0; s->undecoded && i < text.n; i++)
-        if ((unsigned char)text.p[i] >= 0x80)
-            return true;
-    return false;
-}
-
 static FILE *open_bytes(struct span bytes)
 {
     void *start;
@@ -189,18 +155,18 @@ static FILE *open_bytes(struct span bytes)
     return file;
 }
 
-// Sets `text` and `undecoded`.
+// Sets `text`.
 static const char *decode(struct span bytes, struct arena *arena, struct statement *ret)
 {
     if (span_starts_with(bytes, SPAN_LIT("PK\x03\x04")) ||
         span_starts_with(bytes, SPAN_LIT("\xD0\xCF\x11\xE0")))
         return "it is a workbook or an archive; save the sheet as CSV";
-    struct text_file file = {.bytes = open_bytes(bytes), .replace = true};
+    struct text_file file = {.bytes = open_bytes(bytes)};
     ret->text = text_file_read(&file, SIZE_MAX, arena);
-    ret->undecoded = file.replaced;
     (void)fclose(file.bytes);
-    if (ret->text.n > 0 && ret->text.p[ret->text.n - 1] == '\x1A') // the end-of-file mark of DOS
-        ret->text.n--;
+    if (file.error == EILSEQ)
+        return arena_printf(arena, "line %zu: %s (in Excel, as \"CSV UTF-8\")", file.line,
+                            text_file_problem(file.error));
     return file.error != 0 ? text_file_problem(file.error) : NULL;
 }
 
@@ -250,10 +216,7 @@ const char *statement_read(struct span file, const struct span *columns, size_t 
     struct span content = statement_trim(ret->text);
     if (content.n == 0)
         return "it is empty";
-    error = content.p[0] == '{' || content.p[0] == '['
-                ? read_json(ret->text, columns, n, arena, ret)
-                : statement_read_csv(ret->text, columns, n, arena, ret);
-    return error != NULL && ret->undecoded
-               ? arena_printf(arena, "%s; also, %s", error, STATEMENT_NOT_UTF8)
-               : error;
+    return content.p[0] == '{' || content.p[0] == '['
+               ? read_json(ret->text, columns, n, arena, ret)
+               : statement_read_csv(ret->text, columns, n, arena, ret);
 }

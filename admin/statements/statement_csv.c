@@ -18,6 +18,8 @@ struct reader {
     struct span cells[MAX_COLUMNS];
     size_t n_cells;
     struct span *header;
+    size_t n_named;     // the header's cells, without empty ones at its end
+    size_t padded_line; // of the first row with more cells than the header, which are empty
     struct statement table;
 };
 
@@ -49,6 +51,12 @@ static void fail(struct reader *r, const char *problem)
 {
     if (r->error == NULL)
         r->error = arena_printf(r->arena, "line %zu: %s", r->row_line, problem);
+}
+
+static void note_irregular(struct reader *r, size_t line, const char *problem)
+{
+    if (r->table.irregular == NULL)
+        r->table.irregular = arena_printf(r->arena, "line %zu %s", line, problem);
 }
 
 static void on_cell(void *bytes, size_t n, void *opaque)
@@ -95,6 +103,7 @@ static void take_header(struct reader *r)
     struct json_node *positions = json_new_object(b);
     for (size_t i = 0; i < r->n_cells; i++) {
         r->header[i] = arena_dup(r->arena, r->cells[i]);
+        r->n_named = r->cells[i].n > 0 ? i + 1 : r->n_named;
         if (r->cells[i].n > 0 && count_named(r, r->cells[i], true) == 1)
             json_put(b, positions, r->cells[i], json_new_integer(b, (int64_t)i));
     }
@@ -124,12 +133,24 @@ static void take_row(struct reader *r)
         check_repeated_header(r);
         return;
     }
+    if (row.n_cells < r->n_named)
+        note_irregular(r, row.line, "has fewer cells than the header");
+    if (row.n_cells > r->table.n_header && r->padded_line == 0)
+        r->padded_line = row.line;
     struct text cells CLEANUP(text_free) = TEXT_EMPTY;
     for (size_t i = 0; i < r->n_cells; i++)
         text_add(&cells, r->cells[i].p, r->cells[i].n + 1);
     row.text = text_span(&cells);
     r->table.has_regular_row |= row.n_cells == r->table.n_header;
     r->error = statement_add_row(&r->table, row, r->arena);
+}
+
+// Excel's first line "sep=;" only names the delimiter.
+static void skip_title(struct reader *r)
+{
+    for (size_t i = 0; i < r->n_cells; i++)
+        if (r->cells[i].n > 0 && !span_eq_text(r->cells[i], "sep="))
+            note_irregular(r, r->row_line, "is above the header");
 }
 
 static void on_row(int terminator, void *opaque)
@@ -140,12 +161,14 @@ static void on_row(int terminator, void *opaque)
         take_row(r);
     else if (r->error == NULL && r->n_cells > 0 && is_header(r))
         take_header(r);
+    else if (r->error == NULL)
+        skip_title(r);
     r->n_cells = 0;
     arena_reset(r->scratch);
     r->row_line = r->line + 1;
 }
 
-static size_t line_length(struct span text)
+size_t statement_line_length(struct span text)
 {
     size_t n = 0;
     while (n < text.n && text.p[n] != '\n' && text.p[n] != '\r')
@@ -166,7 +189,7 @@ static void parse(struct reader *r, struct span text, char delimiter)
     r->row_line = 1;
     while (text.n > 0 && r->error == NULL && !r->malformed &&
            (r->header != NULL || r->line < HEADER_WITHIN)) {
-        size_t n = line_length(text);
+        size_t n = statement_line_length(text);
         r->line++;
         r->malformed = csv_parse(&parser, text.p, n, on_cell, on_row, r) != n;
         text = (struct span){text.p + n, text.n - n};
@@ -175,6 +198,8 @@ static void parse(struct reader *r, struct span text, char delimiter)
     if (!r->malformed && csv_fini(&parser, on_cell, on_row, r) != 0)
         fail(r, "a quoted cell is never closed");
     csv_free(&parser);
+    if (r->padded_line > 0 && r->table.has_regular_row) // otherwise each row ends in a delimiter
+        note_irregular(r, r->padded_line, "has more cells than the header");
 }
 
 static const char *no_header(struct span text, const struct span *columns, size_t n,
@@ -185,7 +210,7 @@ static const char *no_header(struct span text, const struct span *columns, size_
         if (i == 0 || !statement_same_name(columns[i], columns[i - 1]))
             text_addf(&names, "%s\"%.*s\"", i > 0 ? " and " : "", SPAN_ARG(columns[i]));
     text = statement_trim(text);
-    struct span first = statement_trim((struct span){text.p, line_length(text)});
+    struct span first = statement_trim((struct span){text.p, statement_line_length(text)});
     return arena_printf(arena, "no header with %s is in its first %d lines; the first is: %.*s",
                         names.p, HEADER_WITHIN,
                         first.n < SAMPLE_BYTES ? (int)first.n : SAMPLE_BYTES, first.p);
@@ -237,7 +262,6 @@ const char *statement_read_csv(struct span text, const struct span *columns, siz
     arena_defer(arena, free_attempt, best->arena);
     struct statement table = best->table;
     table.text = ret->text;
-    table.undecoded = ret->undecoded;
     *ret = table;
     return best->error;
 }

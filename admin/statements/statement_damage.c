@@ -1,14 +1,20 @@
 // Recognizes the values that spreadsheets and exports leave in place of the original ones.
 #include "admin/statements/statement_int.h"
 
+#include <ctype.h>
 #include <pthread.h>
 #include <regex.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/text_file.h"
+#include "base/unescape.h"
 
-enum { LONGEST_SHAPE = 80, GENERAL_FORMAT_DIGITS = 6, SHORTEST_FIXED_WIDTH = 5 };
+enum {
+    LONGEST_SHAPE = 80,
+    GENERAL_FORMAT_DIGITS = 6,
+    SHORTEST_FIXED_WIDTH = 5,
+    SHORTEST_ENTITY = 2
+};
 
 #define MONTH "(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]{0,6}"
 #define TIME "[0-9]{1,2}:[0-9]{2}(:[0-9]{2})?( ?[ap]m)?"
@@ -59,21 +65,34 @@ static bool contains(struct span text, const char *part)
     return text.n > 0 && memmem(text.p, text.n, part, strlen(part)) != NULL;
 }
 
-static const char undecoded[] = "cannot be read, because " STATEMENT_NOT_UTF8;
+// U+FFFD, or UTF-8 that was read as Windows-1252 or Mac Roman and saved again.
+static bool is_garbled(struct span text)
+{
+    return contains(text, "\xEF\xBF\xBD") || contains(text, "\xC3\x83\xC2") ||
+           contains(text, "\xE2\x88\x9A\xC2") || contains(text, "\xC3\xA2\xE2\x82\xAC");
+}
 
-const char *statement_damage(const struct statement *s, struct span text)
+bool statement_has_lost_letters(struct span text)
+{
+    struct text decoded CLEANUP(text_free) = TEXT_EMPTY;
+    for (size_t at = 0; at < text.n; at++) {
+        size_t end = at + 1;
+        while (text.p[at] == '&' && end < text.n && isalpha((unsigned char)text.p[end]))
+            end++;
+        if (end - at > SHORTEST_ENTITY && end < text.n && text.p[end] == ';' &&
+            !unescape((struct span){text.p + at, end + 1 - at}, ESCAPE_XML, &decoded))
+            return true;
+    }
+    return is_garbled(text);
+}
+
+const char *statement_damage(struct span text)
 {
     if (statement_has_shape(text, SHAPE_ERROR))
         return "is an error value of a spreadsheet or an export";
     if (ends_with(text, "...") || ends_with(text, "\xE2\x80\xA6"))
         return "was cut off";
-    // An unknown last character could be that ellipsis, or padding. Any other merely makes the text
-    // differ from ASCII, which is all that such a statement is compared with.
-    if (s->undecoded)
-        return ends_with(text, TEXT_FILE_REPLACEMENT) ? undecoded : NULL;
-    // U+FFFD, or UTF-8 that was read as Windows-1252 or Mac Roman and saved again.
-    if (contains(text, "\xEF\xBF\xBD") || contains(text, "\xC3\x83\xC2") ||
-        contains(text, "\xE2\x88\x9A\xC2") || contains(text, "\xC3\xA2\xE2\x82\xAC"))
+    if (is_garbled(text))
         return "has characters that a change of encoding has damaged";
     return NULL;
 }
@@ -170,5 +189,5 @@ const char *statement_copy_damage(const struct statement *s, const struct statem
         return "has a placeholder or an escape of a spreadsheet or an export";
     if (use == USE_JSON && s->delimiter == ';' && statement_has_shape(text, SHAPE_THOUSANDS))
         return "has a point that may separate thousands or decimals";
-    return statement_cannot_spell(s, text) ? undecoded : statement_damage(s, text);
+    return statement_damage(text);
 }

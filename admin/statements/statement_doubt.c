@@ -130,9 +130,7 @@ static void find_similar_row(const struct matcher *m, const struct leftovers *le
     struct span id = identifier_of(m, c), key = loose_key(id, m->admin->arena);
     const struct statement_row *similar = first_row(m, &left->loose, key),
                                *rounded = rounded_row(m, left, key), *cut = cut_row(m, left, id);
-    if (similar != NULL && statement_cannot_spell(m->statement, similar->text))
-        doubt(c, similar, "the row is similar, and " STATEMENT_NOT_UTF8);
-    else if (similar != NULL)
+    if (similar != NULL)
         doubt(c, similar, "the row is similar, but not equal in every field to match");
     else if (rounded != NULL)
         doubt(c, rounded, "the row may have this identifier, rounded");

@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_ADMIN_STATEMENT_INT_H
 #define HOLDFAST_ADMIN_STATEMENT_INT_H
 
+#include "base/unicode.h"
 #include "schemas/codec/json.h"
 
 enum {
@@ -28,13 +29,14 @@ struct statement_column {
 
 struct statement {
     struct span text; // the whole file in UTF-8
-    bool undecoded;   // it had bytes that are not UTF-8; `text` has U+FFFD in their place
     struct statement_row *rows;
     size_t n;
     char delimiter;                  // NUL for JSON
     const struct json_value *header; // of CSV: maps names to positions
     size_t header_line, n_header;
     bool has_regular_row; // some row has as many cells as the header
+    // The first text that is not a row with the header's columns, as "line 3 ...", or NULL.
+    const char *irregular;
     struct statement_column *columns;
 };
 
@@ -42,12 +44,6 @@ struct statement {
 // and the delimiter. Returns what is wrong with the file, or NULL.
 MUST_CHECK const char *statement_read(struct span file, const struct span *columns, size_t n,
                                       struct arena *arena, struct statement *ret);
-
-// Whether `text` depends on an encoding that is not known. ASCII is the same in every code page, so
-// an undecoded statement can still be compared with it.
-bool statement_cannot_spell(const struct statement *s, struct span text);
-#define STATEMENT_NOT_UTF8                                                                         \
-    "the statement is not UTF-8 (convert it, for example with iconv -f WINDOWS-1252 -t UTF-8)"
 
 // Looks a column up once. A name ignores case, spaces and punctuation. "/a/b" is a JSON pointer, or
 // else the name "a/b". `name` must live as long as the statement.
@@ -63,10 +59,9 @@ bool statement_row_ends_before(const struct statement *s, const struct statement
                                const struct statement_column *column);
 // A string without surrounding white space, or the JSON text of another value. Empty for null.
 struct span statement_text(const struct json_value *value, struct arena *arena);
-// Compares UTF-8 without case.
+// Compares in the form UNICODE_CASELESS.
 bool statement_same_value(struct span a, struct span b);
-// Bytes that are equal for texts that differ only in case. Only their ASCII is readable.
-struct span statement_fold_case(struct span text, struct arena *arena);
+struct span statement_normalize(struct span text, enum unicode_form form, struct arena *arena);
 
 // statement_damage.c
 enum statement_shape {
@@ -83,7 +78,9 @@ enum statement_shape {
 };
 bool statement_has_shape(struct span text, enum statement_shape shape);
 // Why a text cannot be the original value, as a static phrase such as "was cut off", or NULL.
-const char *statement_damage(const struct statement *s, struct span text);
+const char *statement_damage(struct span text);
+// Whether a text has letters that cannot be recovered: after a wrong decoding, or as in &uuml;.
+bool statement_has_lost_letters(struct span text);
 // The same, with stricter rules, for a cell that would be stored.
 enum statement_use { USE_TEXT, USE_JSON, USE_ID };
 const char *statement_copy_damage(const struct statement *s, const struct statement_row *row,
@@ -93,6 +90,7 @@ const char *statement_copy_damage(const struct statement *s, const struct statem
 // Shared with statement_csv.c. `text` is UTF-8 without NUL.
 bool statement_same_name(struct span a, struct span b);
 struct span statement_trim(struct span text);
+size_t statement_line_length(struct span text); // of the first line, with its end
 MUST_CHECK const char *statement_add_row(struct statement *s, struct statement_row row,
                                          struct arena *arena);
 MUST_CHECK const char *statement_read_csv(struct span text, const struct span *columns, size_t n,

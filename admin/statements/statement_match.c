@@ -67,13 +67,15 @@ static struct span without_grouping(struct span text, struct arena *arena)
     return (struct span){digits, n};
 }
 
-// The null span if a field is empty. Numbers compare by value: 12.50 equals 12.5.
+// The null span if a field is empty. Numbers compare by value: 12.50 equals 12.5. Texts compare in
+// their composed form.
 static struct span exact_key(const struct matcher *m, const struct json_value *const *values,
                              struct arena *arena)
 {
     struct text key CLEANUP(text_free) = TEXT_EMPTY;
     for (size_t i = 0; i < m->n_columns; i++) {
-        struct span text = statement_text(values[i], arena);
+        struct span text =
+            statement_normalize(statement_text(values[i], arena), UNICODE_COMPOSED, arena);
         const struct json_value *number;
         struct json_error problem;
         if (text.n == 0)
@@ -112,14 +114,6 @@ static bool index_rows(const struct matcher *m, struct sorted *ret)
     return true;
 }
 
-static bool cannot_compare(const struct matcher *m, const struct candidate *c)
-{
-    for (size_t i = 0; m->statement->undecoded && i < m->n_columns; i++)
-        if (statement_cannot_spell(m->statement, statement_text(c->values[i], m->admin->arena)))
-            return true;
-    return false;
-}
-
 static void match_exactly(const struct matcher *m, const struct sorted *rows,
                           struct candidate *candidates, size_t n, bool *taken)
 {
@@ -130,8 +124,6 @@ static void match_exactly(const struct matcher *m, const struct sorted *rows,
         candidates[i].match = MATCH_AMBIGUOUS;
         if (span_is_null(key))
             candidates[i].note = "the operation has no value for a field to match";
-        else if (cannot_compare(m, &candidates[i]))
-            candidates[i].note = "a field to match is not ASCII, and " STATEMENT_NOT_UTF8;
         else
             keys.entries[keys.n++] = (struct entry){key, i};
     }

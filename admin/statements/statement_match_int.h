@@ -32,7 +32,7 @@ struct matcher {
 // Makes candidates ambiguous. `taken` marks the rows that match an operation exactly.
 void statement_doubt(const struct matcher *m, struct candidate *candidates, size_t n,
                      const bool *taken);
-// Makes an absent candidate ambiguous if the file contains its identifier, in any letter case.
+// Makes an absent candidate ambiguous if the file may contain its identifier, in any spelling.
 void statement_find_mentions(const struct matcher *m, struct candidate *candidates, size_t n);
 
 #endif

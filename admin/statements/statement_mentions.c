@@ -2,6 +2,18 @@
 // other text in many ways, and editing can move a cell, so no separator or column is assumed.
 #include "admin/statements/statement_match_int.h"
 
+#include "base/unescape.h"
+
+enum { MAX_ESCAPE_LEVELS = 3 }; // for example a URL in a JSON text in a JSON row
+
+struct search {
+    const struct matcher *matcher;
+    struct candidate *candidates;
+    struct sorted ids; // of the absent ones, in the form UNICODE_PLAIN
+    size_t line;
+    size_t lossy_line; // the first with lost letters, or 0
+};
+
 // An identifier's byte at `depth`, or -1 after its end.
 static int byte_at(const struct entry *id, size_t depth)
 {
@@ -29,39 +41,90 @@ static struct sorted with_byte(struct sorted ids, size_t depth, int byte)
 }
 
 // Makes the operations ambiguous whose identifier begins `text`.
-static void doubt_prefixes(const struct matcher *m, struct sorted ids, struct candidate *candidates,
-                           struct span text, size_t line)
+static void doubt_prefixes(const struct search *s, struct span text)
 {
+    struct sorted ids = s->ids;
     for (size_t depth = 0; ids.n > 0 && depth < text.n; depth++) {
         ids = with_byte(ids, depth, (unsigned char)text.p[depth]);
         for (size_t i = 0; i < ids.n && ids.entries[i].key.n == depth + 1; i++) {
-            struct candidate *c = &candidates[ids.entries[i].index];
+            struct candidate *c = &s->candidates[ids.entries[i].index];
             if (c->match != MATCH_ABSENT) // so are the others with this identifier
                 break;
             c->match = MATCH_AMBIGUOUS;
-            c->note = arena_printf(m->admin->arena, "line %zu contains this identifier", line);
+            c->note = arena_printf(s->matcher->admin->arena, "line %zu contains this identifier",
+                                   s->line);
         }
+    }
+}
+
+static void search_text(const struct search *s, struct span text)
+{
+    struct text plain CLEANUP(text_free) = TEXT_EMPTY;
+    unicode_normalize(text, UNICODE_PLAIN, &plain);
+    for (size_t at = 0; at < plain.n; at++)
+        doubt_prefixes(s, (struct span){plain.p + at, plain.n - at});
+}
+
+// Every level is searched, because an identifier may itself contain what looks like an escape.
+static void search_decoded(struct search *s, struct span text, int levels)
+{
+    search_text(s, text);
+    if (s->lossy_line == 0 && statement_has_lost_letters(text))
+        s->lossy_line = s->line;
+    for (enum escape kind = 0; levels > 0 && kind < ESCAPE_KINDS; kind++) {
+        struct text inner CLEANUP(text_free) = TEXT_EMPTY;
+        if (unescape(text, kind, &inner))
+            search_decoded(s, text_span(&inner), levels - 1);
+    }
+}
+
+// The lines also have the text that is in no row, and a reference that a delimiter has split.
+static void search_lines(struct search *s, struct span text)
+{
+    for (s->line = 1; text.n > 0; s->line++) {
+        size_t n = statement_line_length(text);
+        search_text(s, (struct span){text.p, n});
+        text = (struct span){text.p + n, text.n - n};
+    }
+}
+
+static struct span identifier_of(const struct search *s, size_t i, struct arena *arena)
+{
+    return statement_text(s->candidates[i].values[s->matcher->identifier], arena);
+}
+
+// ASCII is the same in every encoding, so only another identifier can be among the lost letters.
+static void doubt_lost_letters(const struct search *s, struct arena *scratch)
+{
+    for (size_t i = 0; i < s->ids.n; i++) {
+        size_t index = s->ids.entries[i].index;
+        struct candidate *c = &s->candidates[index];
+        if (c->match != MATCH_ABSENT || unicode_is_ascii(identifier_of(s, index, scratch)))
+            continue;
+        c->match = MATCH_AMBIGUOUS;
+        c->note = arena_printf(s->matcher->admin->arena,
+                               "this identifier is not ASCII, and line %zu has an HTML entity or "
+                               "characters that a change of encoding has damaged",
+                               s->lossy_line);
     }
 }
 
 void statement_find_mentions(const struct matcher *m, struct candidate *candidates, size_t n)
 {
     struct arena *scratch CLEANUP(arena_drop) = arena_new();
-    struct sorted ids = sorted_new(scratch, n);
-    for (size_t i = 0; i < n; i++) {
-        if (candidates[i].match != MATCH_ABSENT)
-            continue;
-        struct span id = statement_text(candidates[i].values[m->identifier], scratch);
-        ids.entries[ids.n++] = (struct entry){statement_fold_case(id, scratch), i};
-    }
-    if (ids.n == 0)
+    struct search s = {.matcher = m, .candidates = candidates, .ids = sorted_new(scratch, n)};
+    for (size_t i = 0; i < n; i++)
+        if (candidates[i].match == MATCH_ABSENT)
+            s.ids.entries[s.ids.n++] = (struct entry){
+                statement_normalize(identifier_of(&s, i, scratch), UNICODE_PLAIN, scratch), i};
+    if (s.ids.n == 0)
         return;
-    sorted_finish(&ids);
-    struct span text = statement_fold_case(m->statement->text, scratch);
-    size_t line = 1;
-    for (size_t at = 0; at < text.n; at++) {
-        doubt_prefixes(m, ids, candidates, (struct span){text.p + at, text.n - at}, line);
-        line += text.p[at] == '\n' ||
-                (text.p[at] == '\r' && (at + 1 == text.n || text.p[at + 1] != '\n'));
+    sorted_finish(&s.ids);
+    search_lines(&s, m->statement->text);
+    for (size_t i = 0; i < m->statement->n; i++) {
+        s.line = m->statement->rows[i].line;
+        search_decoded(&s, m->statement->rows[i].text, MAX_ESCAPE_LEVELS);
     }
+    if (s.lossy_line > 0)
+        doubt_lost_letters(&s, scratch);
 }

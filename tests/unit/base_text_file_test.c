@@ -18,9 +18,9 @@ static FILE *open_bytes(struct span bytes)
 }
 
 // Returns the final state. `expected` is the text up to the end or the error.
-static struct text_file assert_text(struct span bytes, bool replace, struct span expected)
+static struct text_file assert_text(struct span bytes, struct span expected)
 {
-    struct text_file f = {.bytes = open_bytes(bytes), .replace = replace};
+    struct text_file f = {.bytes = open_bytes(bytes)};
     struct text text CLEANUP(text_free) = TEXT_EMPTY;
     for (size_t before = 0; text_file_next(&f, &text); before = text.n)
         assert_in_range(text.n - before, 1, 32 << 10);
@@ -39,46 +39,43 @@ static void a_mark_names_the_encoding(void **)
         SPAN_LIT("\xFE\xFF\0\x61\0\xFC\xD8\x3E\xDD\x80"),
     };
     for (size_t i = 0; i < COUNT_OF(files); i++)
-        assert_int_equal(assert_text(files[i], false, SPAN_LIT("aü🦀")).error, 0);
-    assert_int_equal(assert_text(SPAN_LIT("\uFEFF"), false, SPAN_LIT("")).error, 0);
+        assert_int_equal(assert_text(files[i], SPAN_LIT("aü🦀")).error, 0);
+    assert_int_equal(assert_text(SPAN_LIT("\uFEFF"), SPAN_LIT("")).error, 0);
 }
 
 static void base64_is_not_utf7(void **)
 {
-    assert_int_equal(assert_text(SPAN_LIT("+/v8AQID"), false, SPAN_LIT("+/v8AQID")).error, 0);
+    assert_int_equal(assert_text(SPAN_LIT("+/v8AQID"), SPAN_LIT("+/v8AQID")).error, 0);
 }
 
 static void the_text_before_an_error_is_returned(void **)
 {
-    assert_int_equal(assert_text(SPAN_LIT("M\xFCller"), false, SPAN_LIT("M")).error, EILSEQ);
-    assert_int_equal(assert_text(SPAN_LIT("Caf\xE9"), false, SPAN_LIT("Caf")).error, EILSEQ);
-    assert_int_equal(assert_text(SPAN_LIT("\xFF\xFEx\0y"), false, SPAN_LIT("x")).error, EILSEQ);
-    assert_int_equal(assert_text(SPAN_LIT("x\0y\0"), true, SPAN_LIT("x")).error, EINVAL);
+    assert_int_equal(assert_text(SPAN_LIT("M\xFCller"), SPAN_LIT("M")).error, EILSEQ);
+    assert_int_equal(assert_text(SPAN_LIT("Caf\xE9"), SPAN_LIT("Caf")).error, EILSEQ);
+    assert_int_equal(assert_text(SPAN_LIT("\xFF\xFEx\0y"), SPAN_LIT("x")).error, EILSEQ);
+    assert_int_equal(assert_text(SPAN_LIT("x\0y\0"), SPAN_LIT("x")).error, EINVAL);
 }
 
-static void a_replacement_keeps_the_next_delimiter(void **)
+static void an_error_has_its_line(void **)
 {
-    struct text_file f =
-        assert_text(SPAN_LIT("Caf\xE9;\xFC\n"), true, SPAN_LIT("Caf\uFFFD;\uFFFD\n"));
-    assert_true(f.replaced && f.error == 0);
-    assert_false(assert_text(SPAN_LIT("\uFFFD"), true, SPAN_LIT("\uFFFD")).replaced);
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct text_file f = {.bytes = open_bytes(SPAN_LIT("a\nb\r\nc\rCaf\xE9\n"))};
+    assert_true(span_is_null(text_file_read(&f, SIZE_MAX, arena)));
+    (void)fclose(f.bytes);
+    assert_int_equal(f.line, 4);
 }
 
-// Characters straddle the buffers at every offset, and replacements triple the size.
+// Characters straddle the buffers at every offset.
 static void long_files_come_in_pieces(void **)
 {
     struct text utf8 CLEANUP(text_free) = TEXT_EMPTY, utf16 CLEANUP(text_free) = TEXT_EMPTY;
-    struct text invalid CLEANUP(text_free) = TEXT_EMPTY, replaced CLEANUP(text_free) = TEXT_EMPTY;
     text_add_str(&utf16, "\xFF\xFE");
     for (int i = 0; i < 50000; i++) {
         text_add_str(&utf8, "€🦀");
         text_add_str(&utf16, "\xAC\x20\x3E\xD8\x80\xDD");
-        text_add_char(&invalid, '\xFC');
-        text_add_str(&replaced, TEXT_FILE_REPLACEMENT);
     }
-    assert_int_equal(assert_text(text_span(&utf8), false, text_span(&utf8)).error, 0);
-    assert_int_equal(assert_text(text_span(&utf16), false, text_span(&utf8)).error, 0);
-    assert_int_equal(assert_text(text_span(&invalid), true, text_span(&replaced)).error, 0);
+    assert_int_equal(assert_text(text_span(&utf8), text_span(&utf8)).error, 0);
+    assert_int_equal(assert_text(text_span(&utf16), text_span(&utf8)).error, 0);
 }
 
 static void the_limit_excludes_the_mark(void **)
@@ -99,7 +96,7 @@ int main(void)
         cmocka_unit_test(a_mark_names_the_encoding),
         cmocka_unit_test(base64_is_not_utf7),
         cmocka_unit_test(the_text_before_an_error_is_returned),
-        cmocka_unit_test(a_replacement_keeps_the_next_delimiter),
+        cmocka_unit_test(an_error_has_its_line),
         cmocka_unit_test(long_files_come_in_pieces),
         cmocka_unit_test(the_limit_excludes_the_mark),
     };

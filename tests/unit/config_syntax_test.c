@@ -41,7 +41,8 @@ static void values_and_warnings(void **state)
         {"pod", "name", "'a ; b # c' # comment", "a ; b # c", NULL},
         {"pod", "name", "a;b#c ; comment", "a;b#c", NULL},
         {"pod", "name", "a # b", "a # b", "part of the value"},
-        {"pod", "name", "\u00A0x", "\u00A0x", "no-break"},
+        {"pod", "name", "\u00A0x", "\u00A0x", "U+00A0 (NO-BREAK SPACE)"},
+        {"kafka", "sasl.password", "a\u200B", "a\u200B", "U+200B (ZERO WIDTH SPACE)"},
         {"pod", "development", "True # comment", "True", NULL},
         {"kafka", "linger.ms", "5 # comment", "5", NULL},
         {"kafka", "sasl.password", "5 #6", "5 #6", "part of the value"},
@@ -117,7 +118,7 @@ static void encodings(void **state)
 {
     (void)state;
     const struct span files[] = {
-        SPAN_LIT("; Gr\xF6\xDF\x65\n[pod]\nname = \xC3\xBC ; f\xFCr\n"),
+        SPAN_LIT("\uFEFF; a\u00A0comment\n\uFEFF[pod]\nname = ü\n"),
         SPAN_LIT("\xFF\xFE[\0p\0o\0d\0]\0\n\0n\0a\0m\0e\0=\0\xFC\0"),
     };
     for (size_t i = 0; i < COUNT_OF(files); i++) {
@@ -128,6 +129,57 @@ static void encodings(void **state)
     }
     assert_refused(SPAN_LIT("[pod]\nname = \xFC"), ":2: the file has bytes that are not UTF-8");
     assert_refused(SPAN_LIT("[tool.\xFC]"), ":1: the file has bytes that are not UTF-8");
+    assert_refused(SPAN_LIT("\n\n; f\xFCr"), ":3: the file has bytes that are not UTF-8");
+}
+
+static void an_invisible_character_is_named(void **)
+{
+    assert_refused(SPAN_LIT("[pod]\nname\u00A0= a"),
+                   ":2: the line contains the invisible character U+00A0 (NO-BREAK SPACE)");
+    assert_refused(SPAN_LIT("\u200B[pod]"), "U+200B");
+    assert_refused(SPAN_LIT("[tool.pay\u00AD]"), "U+00AD");
+    assert_refused(SPAN_LIT("[pod]\n\u3000\n"), "U+3000");
+    assert_refused(SPAN_LIT("[pool]\nworkers = 2\u202F"), "U+202F");
+
+    const char *const environment[] = {"HOLDFAST_ADMIN_TOKEN=0123456789abcdef\u200E",
+                                       "HOLDFAST_KAFKA_ACKS\u2060=all", nullptr};
+    struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+    struct config *cfg = nullptr;
+    assert_false(config_load(&(struct config_source){.environment = environment}, &cfg, &errors));
+    assert_non_null(strstr(errors.p, "admin.token contains the invisible character U+200E"));
+    assert_non_null(strstr(errors.p, "name contains the invisible character U+2060"));
+    assert_null(strstr(errors.p, "0123456789"));
+}
+
+static void every_secret_file_names_its_problem(void **)
+{
+    static const struct {
+        const char *options, *secret, *words;
+        bool refused;
+    } cases[] = {
+        {"[tool.t]\nurl = https://example.com\ncredential_file", "t-1\u00A0\n", "U+00A0", true},
+        {"[tool.t]\nurl = https://example.com\ncredential_file", "\uFEFF\uFEFFt", "U+FEFF", true},
+        {"[key.k]\nfile", "\u200BAAAA", "U+200B", true},
+        {"[handler.h]\nkind = http\nurl = https://example.com\nsecret_file",
+         "0123456789abcdef0123456789abcdef\u00A0", "U+00A0", true},
+        {"[tool.t]\nurl = https://example.com\nkey_length = 24\nkey_secret_file",
+         "0123456789abcdef0123456789abcdef\u00A0", "U+00A0", false},
+        {"[worker.w]\nlisten = tcp://127.0.0.1:1\ntoken_file", "0123456789abcdef\u200B", "U+200B",
+         false},
+        {"[worker.w]\nlisten = tcp://127.0.0.1:1\ntoken_file", "# f\xFCr\n0123456789abcdef",
+         "not UTF-8", true},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct text file CLEANUP(text_free) = TEXT_EMPTY, errors CLEANUP(text_free) = TEXT_EMPTY;
+        int fd = memfd_create("secret", 0);
+        assert_true(write(fd, cases[i].secret, strlen(cases[i].secret)) > 0);
+        text_addf(&file, "%s = /proc/self/fd/%d", cases[i].options, fd);
+        struct config *cfg CLEANUP(config_drop) = load(text_span(&file), &errors);
+        close(fd);
+        const char *said = cfg != nullptr ? config_warnings(cfg) : errors.p;
+        if ((cfg == nullptr) != cases[i].refused || strstr(said, cases[i].words) == nullptr)
+            fail_msg("%s: %s", file.p, said);
+    }
 }
 
 static void secret_files(void **state)
@@ -167,7 +219,8 @@ static void a_damaged_secret_file_keeps_the_latest_secret(void **state)
     struct span file = span_of(arena_printf(
         arena, "[tool.t]\nurl = https://example.com\ncredential_file = /proc/self/fd/%d", fd));
     struct config *cfg CLEANUP(config_drop) = load(file, &errors);
-    const char *const steps[][2] = {{"new", "new"}, {"\xFC", "new"}, {"", "new"}, {"3rd", "3rd"}};
+    const char *const steps[][2] = {
+        {"new", "new"}, {"\xFC", "new"}, {"", "new"}, {"3rd\u00A0", "new"}, {"3rd", "3rd"}};
     for (size_t i = 0; i < COUNT_OF(steps); i++) {
         assert_int_equal(ftruncate(fd, 0), 0);
         assert_int_equal(pwrite(fd, steps[i][0], strlen(steps[i][0]), 0), strlen(steps[i][0]));
@@ -202,6 +255,8 @@ int main(void)
         cmocka_unit_test(units),
         cmocka_unit_test(long_values_survive_printing),
         cmocka_unit_test(encodings),
+        cmocka_unit_test(an_invisible_character_is_named),
+        cmocka_unit_test(every_secret_file_names_its_problem),
         cmocka_unit_test(secret_files),
         cmocka_unit_test(a_damaged_secret_file_keeps_the_latest_secret),
         cmocka_unit_test(limits),

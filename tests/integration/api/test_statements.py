@@ -75,6 +75,7 @@ SAVED = {
     "semicolons": "sep=;\n" + TABLE.replace(",", ";"),
     "title, blank rows and total": "Payments, May\n\n" + TABLE.replace("\n", ",,\n,,,,\n") + ",15.5\n",
     "decimal commas": "Order;Sum;Status\nMüller-1;12,50;paid\n007;3.00E+00;declined",
+    "decomposed accent": TABLE.replace("ü", "u\u0308"),
     "carriage returns": TABLE.replace("\n", "\r"),
     "padding and text formulas": ' ORDER ,sum,Status\n"Müller-1\xa0",12.5, PAID \n="007",3.0,declined',
     "line break in a cell": 'Note,Order,Sum,Status\n"a\nb, ""c""",Müller-1,12.5,paid\n,007,3,declined\n',
@@ -89,28 +90,14 @@ def test_files_as_spreadsheets_save_them(shop, form):
     assert preview(shop, "shop", SAVED[form], **RULES) == {"a": ("matched", "succeeded"), "b": ("matched", "failed")}
 
 
-def test_a_code_page_is_read_as_far_as_it_is_ascii(shop):
-    def items(rows, expect=200, **fields):
-        data = ("order;sum;status;Empfänger;name\n" + rows).encode("cp1252")
-        body = {"filter": {"tenant": "shop", "tool": "lost"}, "dry_run": True, "result": None} | RULES | fields
-        found = shop.call("bulkResolve", body=body | {"statement": base64.b64encode(data).decode()}, expect=expect)
-        return {i["task_id"]: i["verdict"] or i["note"] for i in found["items"]} if expect == 200 else found["detail"]
-
-    cause = "the statement is not UTF-8 (convert it"
-    paid = "007;3;paid;José;Jörg\n"
-    found = items(paid + "Miete März 5;9;paid;;\nEREF+Müller-1;12,50;paid;;", absent_failed=True)
-    assert found["b"] == "succeeded" and cause in found["a"]
-    assert cause in items(paid, result={"$ref": "/name"})["b"]
-    assert cause in items("007\xa0;3;paid;;")["b"]
-    assert cause in items(paid + "order-12…;1;paid;;", 400, absent_failed=True)
-    assert cause in items(paid, 400, result={"$ref": "/Empfänger"})
-    assert cause in items(paid, 400, failed_if=["Empfänger=x"])
-    assert cause in items(paid, 400, failed_if=["name=Jörg"])
+def test_a_code_page_is_refused(shop):
+    detail = preview(shop, "shop", TABLE.encode("cp1252"), 400, **RULES)
+    assert "line 2: the file has bytes that are not UTF-8" in detail
 
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    "rows", ["müller-1,12.5,paid\n7,3,paid", 'Mu\u0308ller-1,12.5,paid\n007,"3,000",paid', "M?ller-1,,\n7.0,,"]
+    "rows", ["müller-1,12.5,paid\n7,3,paid", 'mu\u0308ller-1,12.5,paid\n007,"3,000",paid', "M?ller-1,,\n7.0,,"]
 )
 def test_a_similar_row_is_never_taken_for_absence(shop, rows):
     found = preview(shop, "shop", f"order,sum,status\n{rows}", absent_failed=True, **RULES)
@@ -242,10 +229,13 @@ def test_a_reference_in_another_letter_case_is_not_absent(shop):
     assert found["a"] == ("ambiguous", None)
 
 
-@pytest.mark.full
-def test_rows_sorted_above_the_header_are_not_absent(bank):
-    found = preview(bank, "bank", "42,paid\norder,status\nK,paid\n", absent_failed=True, **STATUS)
-    assert (found["short"], found["plain"]) == (("ambiguous", None), ("absent", "failed"))
+@pytest.mark.parametrize(
+    ("statement", "message"),
+    [("42,paid\norder,status\nK,paid", "line 1 is above the header"), ("order,status\nK,paid\nor", "line 3 has fewer")],
+)
+def test_text_that_is_no_row_rules_out_absence(bank, statement, message):
+    assert preview(bank, "bank", statement, **STATUS)["known"] == ("matched", "succeeded")
+    assert message in preview(bank, "bank", statement, 400, absent_failed=True, **STATUS)
 
 
 @pytest.mark.full
