@@ -85,6 +85,8 @@ const struct command command_table[] = {
      "Starts PostgreSQL, Redis, a mock Kafka broker, the pods and the web console, and creates\n"
      "the schema and topics. Ctrl-C stops all of them. The mock broker keeps nothing after exit\n"
      "and delivers results at least once; with --broker and a real Kafka, exactly once.\n"
+     "The database and the API need the secret in DIR/secret, which the printed links, the\n"
+     "commands and the SDKs' clients use. The mock broker and Redis are open to local users.\n"
      "If the last running pod dies, one is started again. An edited configuration file needs a\n"
      "restart, and the command says so.",
      OPTIONS(

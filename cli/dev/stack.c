@@ -17,6 +17,7 @@
 #include "cli/command.h"
 #include "cli/dev/ports.h"
 #include "cli/installation.h"
+#include "db/sql_session.h"
 
 enum { START_US = 60 * 1000 * 1000, STOP_US = 15 * 1000 * 1000, LOOK_US = 50 * 1000 };
 
@@ -26,9 +27,16 @@ void stack_path(const struct stack *stack, const char *name, char *buf, size_t s
     CHECK(n > 0 && (size_t)n < size);
 }
 
+static void dsn_of(const struct stack *stack, const char *user, const char *database, char *buf,
+                   size_t size)
+{
+    snprintf(buf, size, "postgresql://%s@127.0.0.1:%u/%s?password=%s", user, stack->postgres_port,
+             database, stack->secret);
+}
+
 void stack_dsn(const struct stack *stack, const char *user, char *buf, size_t size)
 {
-    snprintf(buf, size, "postgresql://%s@127.0.0.1:%u/holdfast", user, stack->postgres_port);
+    dsn_of(stack, user, "holdfast", buf, size);
 }
 
 static bool make_dir(struct stack *stack, const char *dir)
@@ -144,22 +152,28 @@ static bool wait_for(struct process *p, const char *log, bool (*up)(const struct
     return true;
 }
 
-static bool psql(const struct stack *stack, const char *database, const char *sql)
+// As the superuser. A failed statement is not logged, because it may contain the secret.
+static bool run_sql(const struct stack *stack, const char *database, const char *sql,
+                    struct text *ret_error)
 {
-    char program[PATH_MAX], log[PATH_MAX], dsn[128];
-    tool(stack, "psql", program, sizeof program);
-    stack_path(stack, "psql.log", log, sizeof log);
-    snprintf(dsn, sizeof dsn, "postgresql://postgres@127.0.0.1:%u/%s", stack->postgres_port,
-             database);
-    const char *const argv[] = {program, "-X", "-q", "-v", "ON_ERROR_STOP=1",
-                                "-d",    dsn,  "-c", sql,  NULL};
-    return process_run(argv, NULL, log);
+    char dsn[STACK_DSN_SIZE];
+    struct sql_session *session = NULL;
+    dsn_of(stack, "postgres", database, dsn, sizeof dsn);
+    if (!sql_session_open(dsn, "holdfast up", &session, ret_error))
+        return false;
+    bool done =
+        sql_session_run(session, "set log_min_error_statement = panic", START_US) == SQL_DONE &&
+        sql_session_run(session, sql, START_US) == SQL_DONE;
+    text_add_str(ret_error, sql_session_error(session));
+    sql_session_close(session);
+    return done;
 }
 
 static bool postgres_up(const struct stack *stack)
 {
+    struct text ignored CLEANUP(text_free) = TEXT_EMPTY;
     return process_port_answers(stack->postgres_port, "", "") &&
-           psql(stack, "postgres", "select 1");
+           run_sql(stack, "postgres", "select 1", &ignored);
 }
 
 static bool redis_up(const struct stack *stack)
@@ -167,15 +181,50 @@ static bool redis_up(const struct stack *stack)
     return process_port_answers(stack->redis_port, "PING\r\n", "+PONG");
 }
 
+// Single-user mode needs no login, so the server never listens without a password. The secret
+// travels in the environment, because every user can read a command line.
+static bool set_superuser_password(const struct stack *stack, const char *program, const char *data,
+                                   const char *log)
+{
+    static const char script[] = "echo \"alter role postgres password '$STACK_SECRET'\" | "
+                                 "\"$0\" --single -D \"$1\" -c exit_on_error=on "
+                                 "-c log_min_error_statement=panic postgres >/dev/null";
+    const char *const argv[] = {"/bin/sh", "-c", script, program, data, NULL};
+    bool done = setenv("STACK_SECRET", stack->secret, 1) == 0 &&
+                process_run(argv, stack->postgres_user, log);
+    (void)unsetenv("STACK_SECRET");
+    if (!done)
+        say_error("read its log", "PostgreSQL did not start: %s", log);
+    return done;
+}
+
+// The cluster's own pg_hba.conf stays as initdb wrote it, so the previous release can still use the
+// folder.
+static bool write_login_rules(const char *path)
+{
+    FILE *out = fopen(path, "we");
+    bool written = out != NULL && fchmod(fileno(out), 0644) == 0 &&
+                   fputs("host all all 127.0.0.1/32 scram-sha-256\n"
+                         "host replication all 127.0.0.1/32 scram-sha-256\n", out) >= 0;
+    written = out != NULL && fclose(out) == 0 && written;
+    if (!written)
+        say_error("choose another --dir", "%s: %s", path, strerror(errno));
+    return written;
+}
+
 static bool start_postgres(struct stack *stack)
 {
-    char data[PATH_MAX], log[PATH_MAX], program[PATH_MAX], port[8];
+    char data[PATH_MAX], log[PATH_MAX], program[PATH_MAX], rules[PATH_MAX], port[8];
+    struct text hba_file CLEANUP(text_free) = TEXT_EMPTY;
+    stack_path(stack, "pg_hba.conf", rules, sizeof rules);
+    text_addf(&hba_file, "hba_file=%s", rules);
     stack_path(stack, "postgres.log", log, sizeof log);
     stack_path(stack, "pgdata", data, sizeof data);
     tool(stack, "postgres", program, sizeof program);
     if (geteuid() == 0) // a bundled PostgreSQL has no account
         stack->postgres_user = getpwnam("postgres") != NULL ? "postgres" : "nobody";
-    if (!make_cluster(stack, data, log))
+    if (!make_cluster(stack, data, log) || !set_superuser_password(stack, program, data, log) ||
+        !write_login_rules(rules))
         return false;
     stack->postgres_port = ports_choose(stack, "postgres");
     snprintf(port, sizeof port, "%u", stack->postgres_port);
@@ -186,6 +235,8 @@ static bool start_postgres(struct stack *stack)
                                 port,
                                 "-c",
                                 "listen_addresses=127.0.0.1",
+                                "-c",
+                                hba_file.p,
                                 "-c",
                                 "unix_socket_directories=",
                                 "-c",
@@ -203,7 +254,8 @@ static bool start_postgres(struct stack *stack)
     if (!wait_for(&stack->postgres, log, postgres_up, stack))
         return false;
     // A kept folder has the database already; a real failure shows at the migration.
-    (void)psql(stack, "postgres", "create database holdfast");
+    struct text ignored CLEANUP(text_free) = TEXT_EMPTY;
+    (void)run_sql(stack, "postgres", "create database holdfast", &ignored);
     return true;
 }
 
@@ -227,16 +279,24 @@ static bool start_redis(struct stack *stack)
     return wait_for(&stack->redis, log, redis_up, stack);
 }
 
+static bool load_secret(struct stack *stack)
+{
+    char path[PATH_MAX];
+    stack_path(stack, "secret", path, sizeof path);
+    return secret_load(path, stack->secret);
+}
+
 bool stack_start(struct stack *stack, const char *dir, const char *postgres_bin)
 {
     return make_dir(stack, dir) && lock_dir(stack) && find_postgres(stack, postgres_bin) &&
-           start_postgres(stack) && start_redis(stack);
+           load_secret(stack) && start_postgres(stack) && start_redis(stack);
 }
 
 bool stack_make_logins(struct stack *stack, const char *role_prefix)
 {
-    char sql[2048];
-    snprintf(sql, sizeof sql,
+    static const char *const logins[] = {"holdfast_pod", "holdfast_reader", "holdfast_person", "app"};
+    struct text sql CLEANUP(text_free) = TEXT_EMPTY, error CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&sql,
              "do $do$ begin"
              " if not exists (select from pg_roles where rolname = 'holdfast_pod') then"
              "  create role holdfast_pod login in role %sworker connection limit 250; end if;"
@@ -253,11 +313,11 @@ bool stack_make_logins(struct stack *stack, const char *role_prefix)
              "alter role holdfast_pod set idle_in_transaction_session_timeout = '5s';"
              "alter role holdfast_pod set client_connection_check_interval = '2s'",
              role_prefix, role_prefix, role_prefix, role_prefix, role_prefix, role_prefix);
-    char log[PATH_MAX];
-    stack_path(stack, "psql.log", log, sizeof log);
-    if (psql(stack, "holdfast", sql))
+    for (size_t i = 0; i < COUNT_OF(logins); i++)
+        text_addf(&sql, "; alter role %s password '%s'", logins[i], stack->secret);
+    if (run_sql(stack, "holdfast", sql.p, &error))
         return true;
-    say_error("read the log", "cannot create the login roles: %s", log);
+    say_error("use a fresh --dir", "cannot create the login roles: %s", error.p);
     return false;
 }
 

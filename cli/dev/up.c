@@ -21,6 +21,7 @@
 
 #include "base/arena.h"
 #include "base/clock.h"
+#include "base/shell.h"
 #include "base/text.h"
 #include "broker/routes.h"
 #include "console/api/api.h"
@@ -66,7 +67,7 @@ struct up {
     bool listens; // no worker is configured, so an application may connect
     const char *bootstrap;
     const char *advertised_host; // NULL: none
-    char database_url[128]; // the application's
+    char database_url[STACK_DSN_SIZE]; // the application's
     struct pod_process pods[MAX_PODS];
     long pod_n;
     const char *sets[MAX_SETS]; // what the pods get by --set
@@ -130,13 +131,30 @@ static bool open_broker(struct up *up)
     return false;
 }
 
-// The stack's own settings, as they go to the pods and into the file for the person's commands.
-static void stack_sets(struct up *up, const char *login)
+static void person_login_sets(struct up *up)
 {
-    char dsn[128];
-    stack_dsn(&up->stack, login, dsn, sizeof dsn);
+    char dsn[STACK_DSN_SIZE];
+    stack_dsn(&up->stack, "holdfast_person", dsn, sizeof dsn);
     keep_set(arena_printf(up->arena, "postgres.dsn=%s", dsn), up);
     keep_set("postgres.password_command=", up);
+}
+
+// These go on a command line, which every user can read, so they only name the secret's file.
+static void pod_login_sets(struct up *up)
+{
+    char path[PATH_MAX];
+    stack_path(&up->stack, "secret", path, sizeof path);
+    keep_set(arena_printf(up->arena, "postgres.dsn=postgresql://holdfast_pod@127.0.0.1:%u/holdfast",
+                          up->stack.postgres_port),
+             up);
+    keep_set(arena_printf(up->arena, "postgres.password_command=cat %s",
+                          shell_word(span_of(path), up->arena)),
+             up);
+}
+
+// The stack's own settings, as they go to the pods and into the file for the person's commands.
+static void stack_sets(struct up *up)
+{
     keep_set(arena_printf(up->arena, "redis.url=redis://127.0.0.1:%u/0", up->stack.redis_port), up);
     keep_set(arena_printf(up->arena, "kafka.bootstrap.servers=%s", up->bootstrap), up);
     keep_set("pod.development=true", up);
@@ -167,7 +185,8 @@ static void keep_masks(struct up *up)
 static bool write_config(struct up *up, char *path, size_t size)
 {
     size_t before = up->set_n;
-    stack_sets(up, "holdfast_person");
+    person_login_sets(up);
+    stack_sets(up);
     keep_masks(up);
     struct config *cfg CLEANUP(config_drop) = session_config_with(up->inv, 0, up->sets, up->set_n);
     up->set_n = before;
@@ -176,12 +195,11 @@ static bool write_config(struct up *up, char *path, size_t size)
     struct text given CLEANUP(text_free) = TEXT_EMPTY;
     config_print_given(cfg, &given);
     stack_path(&up->stack, "holdfast.conf", path, size);
-    FILE *out = fopen(path, "w");
+    FILE *out = secret_create_file(path);
     if (out == NULL) {
         say_error("choose another --dir", "%s: %s", path, strerror(errno));
         return false;
     }
-    (void)fchmod(fileno(out), S_IRUSR | S_IWUSR);
     fprintf(out, "# Written by holdfast up: connects CLI commands to this stack.\n%s",
             given.p);
     bool written = fclose(out) == 0;
@@ -193,10 +211,11 @@ static bool write_config(struct up *up, char *path, size_t size)
 // If api.listen is taken, for example by another stack, the console moves to a free port.
 static bool start_api(struct up *up)
 {
-    char dsn[128];
+    char dsn[STACK_DSN_SIZE];
     const char *error = NULL;
     size_t before = up->set_n;
-    stack_sets(up, "holdfast_person");
+    person_login_sets(up);
+    stack_sets(up);
     stack_dsn(&up->stack, "holdfast_reader", dsn, sizeof dsn);
     keep_set(arena_printf(up->arena, "api.viewer_dsn=%s", dsn), up);
     for (int attempt = 0; attempt < 2 && up->api == NULL; attempt++) {
@@ -208,7 +227,7 @@ static bool start_api(struct up *up)
         up->api_cfg = session_config_with(up->inv, 0, up->sets, up->set_n);
         if (up->api_cfg == NULL)
             return false;
-        up->api = api_start(up->api_cfg, API_LOCAL_USERS, up->advertised_host, &error);
+        up->api = api_start(up->api_cfg, up->stack.secret, up->advertised_host, &error);
     }
     up->set_n = before;
     if (up->api == NULL)
@@ -218,7 +237,7 @@ static bool start_api(struct up *up)
 
 static bool migrate(struct up *up)
 {
-    char dsn[128];
+    char dsn[STACK_DSN_SIZE];
     stack_dsn(&up->stack, "postgres", dsn, sizeof dsn);
     struct text changes CLEANUP(text_free) = TEXT_EMPTY;
     struct migrate_options options = {.dsn = dsn,
@@ -309,18 +328,20 @@ static const char *worker_socket(const struct up *up)
 // DIR/stack.json, for scripts: written whole, so that who waits for the file can read it.
 static bool write_facts(const struct up *up, const char *conf)
 {
-    char path[PATH_MAX], part[PATH_MAX], dsn[128];
+    char path[PATH_MAX], part[PATH_MAX], dsn[STACK_DSN_SIZE];
     struct json_builder *b = json_builder_new(up->arena);
     struct json_node *o = json_new_object(b), *pods = json_new_array(b);
     json_put_text(b, o, "dir", span_of(up->stack.dir));
     json_put_text(b, o, "console_url", span_of(api_url(up->api)));
+    json_put_text(b, o, "api_token", span_of(up->stack.secret));
     json_put_text(b, o, "config", span_of(conf));
     stack_dsn(&up->stack, "postgres", dsn, sizeof dsn);
     json_put_text(b, o, "admin_dsn", span_of(dsn));
     json_put_text(b, o, "database_url", span_of(up->database_url));
     json_put_text(b, o, "jdbc_url",
-                  span_of(arena_printf(up->arena, "jdbc:postgresql://127.0.0.1:%u/holdfast?user=app",
-                                       up->stack.postgres_port)));
+                  span_of(arena_printf(up->arena, "jdbc:postgresql://127.0.0.1:%u/holdfast"
+                                       "?user=app&password=%s",
+                                       up->stack.postgres_port, up->stack.secret)));
     if (worker_socket(up) != NULL)
         json_put_text(b, o, "worker_socket", span_of(worker_socket(up)));
     json_put_text(b, o, "schema", span_of(up->cfg->postgres.schema));
@@ -340,7 +361,7 @@ static bool write_facts(const struct up *up, const char *conf)
     json_put_node(b, o, "pods", pods);
     stack_path(&up->stack, "stack.json", path, sizeof path);
     stack_path(&up->stack, "stack.json.part", part, sizeof part);
-    FILE *out = fopen(part, "w");
+    FILE *out = secret_create_file(part);
     struct span text = json_build(b, o);
     bool ok = out != NULL && fprintf(out, "%.*s\n", SPAN_ARG(text)) > 0;
     ok = (out == NULL || fclose(out) == 0) && ok && rename(part, path) == 0;
@@ -454,7 +475,7 @@ static void print_welcome(const struct up *up, const char *conf)
            up->mock != NULL
                ? ", embedded mock broker (development only: at least once, not persistent)"
                : "");
-    printf("  console and API %s\n", api_url(up->api));
+    printf("  console and API %s/#token=%s\n", api_url(up->api), up->stack.secret);
     printf("  your database   %s\n", up->database_url);
     if (worker_socket(up) != NULL)
         printf("  worker socket   %s\n", worker_socket(up));
@@ -610,7 +631,9 @@ static bool start_stack(struct up *up)
     if (!stack_start(&up->stack, in_project ? ".holdfast" : dir,
                      invocation_value(up->inv, "postgres-bin")))
         return false;
-    stack_dsn(&up->stack, "app", up->database_url, sizeof up->database_url);
+    // Not every driver accepts the password as a parameter.
+    snprintf(up->database_url, sizeof up->database_url, "postgresql://app:%s@127.0.0.1:%u/holdfast",
+             up->stack.secret, up->stack.postgres_port);
     (void)setenv("HOLDFAST_DATABASE_URL", up->database_url, 1);
     (void)setenv("HOLDFAST_DEV", "1", 0); // the SDKs then check task functions
     up->listens = up->cfg->n_workers == 0;
@@ -642,7 +665,8 @@ static bool start_all(struct up *up, char *conf, size_t size)
             keep_set("worker.app.heartbeat_timeout_ms=0", up); // it may be at a breakpoint
     }
     invocation_each(up->inv, "set", keep_set, up);
-    stack_sets(up, "holdfast_pod");
+    pod_login_sets(up);
+    stack_sets(up);
     printf("starting %ld pod%s\n", up->pod_n, up->pod_n == 1 ? "" : "s");
     fflush(stdout);
     (void)edited_config(up);

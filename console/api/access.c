@@ -45,8 +45,7 @@ static bool origin_is_allowed(const struct api_call *call, const char *origin, c
     const char *site = http_server_header(call->request, "Sec-Fetch-Site");
     if (site == NULL)
         return is_listed(name, access->hosts);
-    return strcmp(site, "same-origin") == 0 &&
-           (access->required || host_is_allowed(name, access->hosts));
+    return strcmp(site, "same-origin") == 0;
 }
 
 bool api_check_origin(struct api_call *call, const struct api_access *access)
@@ -129,16 +128,9 @@ static bool accept_proxy(struct api_call *call, const struct api_access *access)
 
 bool api_authenticate(struct api_call *call, const struct api_access *access)
 {
-    static const struct api_entry local = {.name = "local", .role = ROLE_OPERATOR};
     call->who = (struct admin_actor){.via = "api"};
     call->grants = (const struct api_entry **)arena_array(call->arena, access->n_entries + 1,
                                                           sizeof *call->grants);
-    call->authenticated = access->required;
-    if (!access->required) {
-        call->who.by = local.name;
-        call->grants[call->n_grants++] = &local;
-        return true;
-    }
     const char *token = credentials(call, "Bearer "), *secret = offered_secret(call);
     if (token != NULL && find_token(call, access, token))
         return true;

@@ -2,7 +2,6 @@
 #include "console/api/api_int.h"
 
 #include "base/log.h"
-#include "console/console.h"
 
 enum { MIN_SECRET = 16, MAX_TENANT = 64, MAX_GROUP = 1000 };
 
@@ -134,10 +133,6 @@ const char *api_access_read(const struct config_api *o, const struct config_api 
         return error;
     if (*o->proxy_secret != '\0' && strlen(o->proxy_secret) < MIN_SECRET)
         return "api.proxy_secret needs at least 16 characters";
-    ret->required |= ret->n_entries > 0 || *o->proxy_secret != '\0';
-    if (!ret->required && (!console_is_loopback(started->listen) || *o->hosts != '\0'))
-        return "api.hosts, and an api.listen other than loopback, need api.operator_tokens, "
-               "api.viewer_tokens or api.proxy_secret";
     if (ret->n_entries > 0 && ret->entries[0].role == ROLE_VIEWER && *started->viewer_dsn == '\0')
         return "api.viewer_tokens and api.viewer_groups need api.viewer_dsn, a login that has only "
                "the viewer role";

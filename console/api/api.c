@@ -17,7 +17,7 @@ struct api {
     const struct json_value *spec;
     struct api_sessions *operators, *viewers;
     struct http_server *server;
-    const char *url, *own_host;
+    const char *url, *own_token, *own_host;
     struct api_refusals refusals;
     struct api_readers readers;
     struct lock lock;
@@ -108,12 +108,16 @@ static void serve(void *opaque, const struct http_server_request *request,
 
 const char api_no_credentials[] = "the API has no token and no api.proxy_secret";
 
-static const char *load_access(struct api *api, const struct config *cfg, bool required)
+const char *api_reload(struct api *api, const struct config *cfg)
 {
     struct arena *arena = arena_new();
     struct api_access *access CLEANUP(access_drop) = arena_alloc(arena, sizeof *access);
-    *access = (struct api_access){.arena = arena, .users = 1, .required = required};
-    const char *error = api_access_read(&cfg->api, api->options, access);
+    *access = (struct api_access){.arena = arena, .users = 1};
+    struct config_api options = cfg->api;
+    if (api->own_token != NULL)
+        options.operator_tokens =
+            arena_printf(arena, "%s,local:%s", options.operator_tokens, api->own_token);
+    const char *error = api_access_read(&options, api->options, access);
     if (error != NULL)
         return error;
     if (api->own_host != NULL)
@@ -126,22 +130,18 @@ static const char *load_access(struct api *api, const struct config *cfg, bool r
     return NULL;
 }
 
-const char *api_reload(struct api *api, const struct config *cfg)
-{
-    return load_access(api, cfg, api->access->required);
-}
-
 static bool admits_nobody(const struct api_access *access)
 {
-    return access->required && access->n_entries == 0 && *access->proxy_secret == '\0';
+    return access->n_entries == 0 && *access->proxy_secret == '\0';
 }
 
-struct api *api_start(const struct config *cfg, enum api_default_access default_access,
-                      const char *own_host, const char **ret_error)
+struct api *api_start(const struct config *cfg, const char *own_token, const char *own_host,
+                      const char **ret_error)
 {
     struct arena *arena = arena_new();
     struct api *api = arena_alloc(arena, sizeof *api);
     *api = (struct api){.arena = arena,
+                        .own_token = own_token,
                         .own_host = own_host,
                         .options = &cfg->api,
                         .operators = api_sessions_new(cfg, false),
@@ -156,7 +156,7 @@ struct api *api_start(const struct config *cfg, enum api_default_access default_
                                      arena, &api->spec, &problem));
     CHECK(api_check_spec(api->spec, arena) == NULL); // console_spec_test prints the cause
     const char *listen = cfg->api.listen;
-    *ret_error = load_access(api, cfg, default_access == API_NOBODY);
+    *ret_error = api_reload(api, cfg);
     if (*ret_error == NULL && admits_nobody(api->access))
         *ret_error = api_no_credentials;
     if (*ret_error != NULL ||

@@ -9,15 +9,13 @@
 
 struct api;
 
-// Who may call the API if no token or proxy is configured.
-enum api_default_access { API_NOBODY, API_LOCAL_USERS };
-
 // The error of api_start() if nobody could call the API. Compare the address.
 extern const char api_no_credentials[];
 
 // NULL if the [api] options are invalid or the address is unavailable; *ret_error is then static.
-// `own_host` is NULL, or a borrowed name that is accepted like localhost, even without tokens.
-MUST_CHECK struct api *api_start(const struct config *cfg, enum api_default_access default_access,
+// `holdfast up` passes two borrowed strings, which may be NULL: a token of the operator "local",
+// beside the configured ones, and a name that is accepted like localhost.
+MUST_CHECK struct api *api_start(const struct config *cfg, const char *own_token,
                                  const char *own_host, const char **ret_error);
 // Takes the tokens, groups, hosts and proxy options of `cfg`, which is not kept. Returns a static
 // error and changes nothing if they are invalid. Thread: the one that called api_start().

@@ -27,7 +27,6 @@ struct api_entry {
 struct api_access {
     struct arena *arena; // also holds this struct
     atomic_int users;
-    bool required; // stays set if a reload removes every token
     const char *hosts, *proxy_secret, *user_header, *groups_header, *groups_separators;
     struct api_entry *entries;
     size_t n_entries;
@@ -55,7 +54,7 @@ struct api_call {
     const struct api_entry **grants;
     size_t n_grants;
     enum api_role role; // for this request
-    bool authenticated, by_proxy;
+    bool by_proxy;
     bool is_scoped;      // the role is not valid in all tenants
     bool is_operator;    // the database login is an operator's, so the caller may see payloads
     const char *refusal; // for api_log_refusal()

@@ -51,7 +51,7 @@ static struct admin_reply get_session(struct api_call *c)
                                                    : "operator"));
     json_put_copy(b, session, "tenants", api_tenants(c));
     json_put_bool(b, session, "by_proxy", c->by_proxy);
-    json_put_bool(b, session, "authenticated", c->authenticated);
+    json_put_bool(b, session, "authenticated", true);
     json_put_text(b, session, "version", SPAN_LIT(HOLDFAST_VERSION));
     return (struct admin_reply){.json = json_build(b, session)};
 }

@@ -123,8 +123,17 @@ function poll() {
   else timer = setTimeout(poll, REFRESH_MS / 4);
 }
 
+/** Signs in with the link that `holdfast up` prints, and takes the token out of the address bar. */
+function takeTokenFromLink() {
+  const token = /^#token=([\w-]+)$/.exec(location.hash)?.[1];
+  if (!token) return;
+  setToken(token);
+  history.replaceState(null, "", "#/");
+}
+
 addEventListener("refresh", refresh);
 addEventListener("hashchange", () => {
+  takeTokenFromLink();
   document.querySelector("dialog")?.close();
   byId("page").setAttribute("aria-busy", "true");
   drawSidebar();
@@ -137,5 +146,6 @@ addEventListener("keydown", (event) => {
   if (focusSearch) location.hash = "#/runs";
   else document.getElementById("search")?.focus();
 });
+takeTokenFromLink();
 drawSidebar();
 refresh();

@@ -98,7 +98,7 @@ export function drawSidebar(status) {
           h("i.contrast"),
           capitalize(theme),
         ),
-        session.authenticated && !session.by_proxy && h("button", { onclick: signOut }, "Sign out"),
+        !session.by_proxy && h("button", { onclick: signOut }, "Sign out"),
         small(`${session.name} · ${session.role} · v${session.version}`),
       ),
     ],

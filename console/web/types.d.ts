@@ -11,7 +11,7 @@ interface JSON {
 }
 
 type Page<T> = { items: T[]; next_cursor: string | null };
-type Session = Record<"authenticated" | "by_proxy", boolean> & {
+type Session = Record<"by_proxy", boolean> & {
   name: string;
   role: "viewer" | "reader" | "operator";
   tenants: string[] | null;

@@ -1,10 +1,11 @@
-# A development stack for any machine with Docker. It has no passwords, so publish its ports only on loopback.
+# A development stack for any machine with Docker. Its Kafka has no password, so publish its ports only on loopback.
 name: holdfast-dev
 services:
   holdfast:
     build: { context: ../.., dockerfile: deploy/Containerfile, target: dev }
     init: true
     stop_grace_period: 30s
+    environment: [STACK_SECRET]
     volumes: ["data:/data"]
     ports:
       - 127.0.0.1:7400:7400 # workers

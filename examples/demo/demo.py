@@ -524,7 +524,7 @@ def run(arguments, directory):
 def keep(stack, payments, directory):
     prefix = stack.facts["topic_prefix"]
     print(f"\n{style('1', 'The stack keeps running')} until Ctrl-C; logs are in {directory}\n"
-          f"  Web console: {stack.facts['console_url']}\n"
+          f"  Web console: {stack.facts['console_url']}/#token={stack.facts['api_token']}\n"
           f"  export HOLDFAST_CONFIG={stack.facts['config']}\n"
           f"  {stack.binary} show report-1\n"
           f"  {stack.binary} tail --from-beginning\n"

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import psycopg
 
-import holdfast
 from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import NODE_MODULES, PATIENCE
+from tests.sdk.local import local_client
 
 # A stall of the machine must not fail a command.
 SETTINGS = ["api.listen=127.0.0.1:0", "postgres.connect_timeout_ms=60000", "postgres.call_timeout_ms=60000"]
@@ -31,8 +31,7 @@ def add_ai_sdk(project):
 class LocalStack:
     def __init__(self, folder, facts, db):
         self.folder, self.facts, self.db = folder, facts, db
-        with contextlib.chdir(folder):
-            self.client = holdfast.Client()
+        self.client = local_client(folder)
 
     def one(self, sql, *values):
         row = self.db.execute(sql, values or None).fetchone()

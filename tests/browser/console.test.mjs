@@ -66,6 +66,14 @@ describe("web console", () => {
     await heading("Runs");
   });
 
+  it("signs in with the link that holdfast up prints", async () => {
+    const fresh = await newPage(browser, stack.url, problems);
+    await fresh.goto(`${stack.url}/#token=${stack.facts.api_token}`);
+    await fresh.getByRole("button", { name: "Sign out" }).waitFor();
+    assert.equal(fresh.url(), `${stack.url}/#/`);
+    await fresh.close();
+  });
+
   it("explains empty pages", async () => {
     const hints = {
       "Unknown operations": "Nothing to resolve",

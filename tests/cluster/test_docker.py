@@ -14,6 +14,7 @@ pytestmark = pytest.mark.full
 VARIABLES = {f"HOLDFAST_{section}_{name}".upper(): value for section in SLOW for name, value in SLOW[section].items()}
 WORKER_FLAGS = [f"--set=worker.app.{name}={value}" for name, value in SLOW_WORKER.items()]
 GREET = """holdfast submit --task {} --handler greet --input '{{"name": "Ada"}}' --wait --timeout 600"""
+SECRET = "secret-for-the-image"
 CLIENT = """
 import holdfast
 with holdfast.Client() as client:
@@ -59,9 +60,10 @@ def test_an_application_in_another_container_uses_the_development_image(docker):
     application = {
         "image": "holdfast-pod",
         "entrypoint": ["python", "-m", "holdfast", "app"],
-        "environment": dict(re.findall(r"^ *(\w+): (\S+)$", guide, re.M)),
+        "environment": dict(re.findall(r"^ *(\w+): (\S+)$", guide.replace("$STACK_SECRET", SECRET), re.M)),
     }
-    with project(docker, "dev", {"holdfast": {"environment": VARIABLES}, "app": application}) as compose:
+    stack = {"environment": VARIABLES | {"STACK_SECRET": SECRET}}
+    with project(docker, "dev", {"holdfast": stack, "app": application}) as compose:
         compose("up --detach")
         wait(lambda: "Ctrl-C" in docker("docker logs holdfast-dev-holdfast-1 2>&1"), "the stack")
         wait(lambda: "greet" in compose("exec holdfast holdfast service list"), "the application's tasks")

@@ -18,6 +18,7 @@ from tests.package import rootfs
 from tests.package.installation import PATIENCE, ROOT, VERSION, await_ready, login_settings, run, run_task, start
 
 pytestmark = pytest.mark.full
+SECRET = "secret-for-the-image"
 SIBLING = """
 import os, urllib.request
 import holdfast
@@ -90,7 +91,7 @@ def inside(pid, *command):
 
 def test_a_sibling_container_uses_the_development_image(images, tmp_path):
     guide = (ROOT / "docs/guides/workers.md").read_text().partition("ADVERTISED_HOST")[2].split("```")[1]
-    env = dict(re.findall(r"^ *(\w+): (\S+)$", guide, re.M))
+    env = dict(re.findall(r"^ *(\w+): (\S+)$", guide.replace("$STACK_SECRET", SECRET), re.M))
     (hosts := tmp_path / "hosts").write_text("127.0.0.1 localhost\n192.0.2.1 holdfast\n")
     dev, stack = images["dev"], Pod("dev", tmp_path / "dev.log")
 
@@ -101,7 +102,8 @@ def test_a_sibling_container_uses_the_development_image(images, tmp_path):
         run(*inside(here, "ip", "link", "add", "wire", "type", "veth", "peer", "name", "wire", "netns", str(there)))
         for pid, address in (here, "192.0.2.1"), (there, "192.0.2.2"):
             run(*inside(pid, "sh", "-c", f"ip address add {address}/30 dev wire && ip link set wire up"))
-        stack.launch(inside(here, *dev.command(tmp_path / "stack", dev.entrypoint)), {"PATH": os.environ["PATH"]})
+        command = dev.command(tmp_path / "stack", dev.entrypoint, {"STACK_SECRET": SECRET})
+        stack.launch(inside(here, *command), {"PATH": os.environ["PATH"]})
         try:
             wait_until(lambda: "Ctrl-C" in stack.log.read_text() or not stack.alive(), PATIENCE, "the stack is up")
             assert stack.alive(), stack.tail()

@@ -86,7 +86,7 @@ int command_serve(struct invocation *inv)
     pthread_sigmask(SIG_BLOCK, &signals, NULL); // before the server's threads inherit the mask
     signal(SIGPIPE, SIG_IGN);
     const char *error;
-    struct api *api = api_start(cfg, API_NOBODY, NULL, &error);
+    struct api *api = api_start(cfg, NULL, NULL, &error);
     if (api == NULL && error == api_no_credentials) {
         say_error("create a token with these commands, and start the server again:\n"
                   "  (umask 077; echo \"$(id -un):$(openssl rand -hex 24)\" >> operators)\n"

@@ -19,7 +19,8 @@ export function signInPage(rejected) {
         "Access token",
         "token",
         input,
-        "A token of the [api] options, without its name. It is kept until you close the last tab of this console.",
+        "A token of the [api] options, without its name. It is kept until you close the last tab of this console. " +
+          "With holdfast up, open the link that it printed.",
       ),
       h("div", { role: "alert" }, rejected && notice("bad", "The token was not accepted.")),
       h("button.primary", {}, "Sign in"),

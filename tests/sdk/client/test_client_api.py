@@ -13,6 +13,7 @@ import pytest
 import holdfast
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, node_tests
+from tests.sdk.local import client_environment, local_client
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(600)]
 TOKEN = "client-token-0123456789"
@@ -39,7 +40,7 @@ def stack(build, kafka, python_site):
 
 
 def test_the_python_client(stack):
-    with holdfast.Client(token=TOKEN) as client, holdfast.Client(token="wrong") as stranger:
+    with local_client(token=TOKEN) as client, local_client(token="wrong") as stranger:
         large = client.submit("large")
         assert large.result(PATIENCE) == "x" * 700_000
         with pytest.raises(holdfast.ResultGone, match="too large for Kafka"):
@@ -53,4 +54,4 @@ def test_the_python_client(stack):
 
 
 def test_the_typescript_client(stack, node_project):
-    node_tests(node_project, "token:", {"HOLDFAST_CLIENT_TOKEN": TOKEN}, cwd=stack)
+    node_tests(node_project, "token:", client_environment() | {"HOLDFAST_CLIENT_TOKEN": TOKEN}, cwd=stack)

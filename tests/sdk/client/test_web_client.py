@@ -14,6 +14,7 @@ from fastapi.testclient import TestClient
 import holdfast
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, node_tests, run
+from tests.sdk.local import client_environment, local_client
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -38,7 +39,9 @@ def stack(build, python_site):
 
 
 @pytest.mark.full
-def test_the_example_service(stack):
+def test_the_example_service(stack, monkeypatch):
+    for name, value in client_environment().items():
+        monkeypatch.setenv(name, value)
     spec = importlib.util.spec_from_file_location("web_example", f"{stack}/app.py")
     example = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(example)
@@ -54,7 +57,7 @@ def test_the_example_service(stack):
 
 @pytest.mark.full
 def test_lists_and_schedules(stack):
-    with holdfast.Client(tenant_id="lists") as client:
+    with local_client(tenant_id="lists") as client:
         assert client.submit("count_words", {"text": "x"}, task_id="a/b", labels={"k": "v"}).result(PATIENCE) == 1
         assert client.task("a/b").result(PATIENCE) == 1
         assert [(r.task_id, r.labels) for r in client.list(status="succeeded")] == [("a/b", {"k": "v"})]
@@ -68,7 +71,7 @@ def test_lists_and_schedules(stack):
 @pytest.mark.full
 def test_a_thousand_waits_share_one_reader(stack):
     async def wait():
-        async with holdfast.AsyncClient() as client:
+        async with local_client(kind=holdfast.AsyncClient) as client:
             before = len(os.listdir("/proc/self/task"))
             tasks = [await client.submit("count_words", {"text": "x " * n}) for n in range(10)]
             waits = asyncio.gather(*(asyncio.wait_for(tasks[n % 10], PATIENCE) for n in range(1000)))
@@ -95,11 +98,11 @@ client.close()
 
 @pytest.mark.full
 def test_a_wait_for_an_unknown_task_ends(stack):
-    with holdfast.Client() as client, pytest.raises(holdfast.TaskNotFound, match="nobody"):
+    with local_client() as client, pytest.raises(holdfast.TaskNotFound, match="nobody"):
         client.task("nobody").result()
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("tests", ["up:", pytest.param("slow up:", marks=pytest.mark.full)])
 def test_the_typescript_client(stack, node_project, tests):
-    node_tests(node_project, tests, cwd=stack)
+    node_tests(node_project, tests, client_environment(), cwd=stack)

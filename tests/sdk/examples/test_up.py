@@ -7,9 +7,8 @@ from pathlib import Path
 
 import pytest
 
-import holdfast
 from tests.sdk.cluster import PATIENCE, run
-from tests.sdk.local import await_output, edit, up
+from tests.sdk.local import await_output, edit, local_client, up
 
 pytestmark = pytest.mark.timeout(600)
 PYTHON = """
@@ -49,7 +48,7 @@ def test_a_python_app_reloads_and_keeps_its_runs_and_ports(build, project, pytho
         "WHO": "Ada",
     }
     (project / "tools.conf").touch()
-    with up(build, app.name, "-c", "tools.conf", **environment) as process, holdfast.Client() as client:
+    with up(build, app.name, "-c", "tools.conf", **environment) as process, local_client() as client:
         before = addresses()
         assert "has changed" not in process.log.read_text()
         edit(project / "tools.conf", "[pool]\n")
@@ -62,7 +61,7 @@ def test_a_python_app_reloads_and_keeps_its_runs_and_ports(build, project, pytho
         edit(app, PYTHON.replace("old ", "new ") + "app.task('added')(lambda ctx: 1)\n")
         await_output(process, "reloaded")
         assert client.submit("added").result(PATIENCE) == 1
-    with up(build, app.name, **environment) as process, holdfast.Client() as client:
+    with up(build, app.name, **environment) as process, local_client() as client:
         # Another test's connection can take a port between the two starts.
         moved = [name for name, address in addresses().items() if address != before[name]]
         assert len(moved) <= 1 and all(f"{name} gets another" in process.log.read_text() for name in moved)

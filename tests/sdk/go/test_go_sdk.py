@@ -8,11 +8,10 @@ import subprocess
 
 import pytest
 
-import holdfast
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, replace_worker, run, with_worker
 from tests.sdk.go.fixtures import MODULE
-from tests.sdk.local import await_output, edit, up
+from tests.sdk.local import await_output, client_environment, edit, local_client, up
 
 pytestmark = [pytest.mark.go, pytest.mark.timeout(900)]
 CARD = "4242-0000-1111"
@@ -104,14 +103,14 @@ def test_the_first_example_installs_from_git_and_reloads(build, project, tmp_pat
     main.write_text(source)
     environment = install_from_git(tmp_path, project) | {"TMPDIR": str(tmp_path / "temporary")}
     (tmp_path / "temporary").mkdir()
-    with up(build, "./cmd/worker", **environment) as process, holdfast.Client() as client:
+    with up(build, "./cmd/worker", **environment) as process, local_client() as client:
         assert client.submit("greet", {"name": "Ada"}).result(PATIENCE).startswith("Hello Ada, your number is ")
         edit(main, source + "func broken(")
         await_output(process, "waiting for the next edit")
         assert "main.go:" in process.log.read_text()
         edit(main, (MODULE / "shop/main.go").read_text())
         await_output(process, "reloaded")
-        client_tests("TestKafka")
+        client_tests("TestKafka", **client_environment())
     assert not list((tmp_path / "temporary").glob("holdfast-app-*"))
 
 

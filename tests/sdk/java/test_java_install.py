@@ -7,11 +7,10 @@ from pathlib import Path
 
 import pytest
 
-import holdfast
 from tests.lib.stack import DEPS, wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, run
 from tests.sdk.java.fixtures import QUICK, pack
-from tests.sdk.local import await_output, up
+from tests.sdk.local import await_output, client_environment, local_client, up
 from tests.sdk.spring.billing import billing
 
 pytestmark = [pytest.mark.java, pytest.mark.timeout(1800)]
@@ -48,11 +47,11 @@ def test_the_first_example_runs_and_reloads(build, maven, project, java_app):
         (ROOT / "examples/orders/java/pom.xml").read_text().replace("orders.Orders", "Hello")
     )
     maven(project, "package")
-    with up(build, *JAR, "--set", "publish.topics=mended", D=str(project)) as process, holdfast.Client() as client:
+    with up(build, *JAR, "--set", "publish.topics=mended", D=str(project)) as process, local_client() as client:
         assert client.submit("greet", {"name": "Ada"}).result(PATIENCE).startswith("Hello Ada, your number is ")
         pack(project / "target/app.jar", java_app.classes, "apps", "apps.Shop", java_app.libraries)
         await_output(process, "reloaded")
-        java_app.test("--include-tag=pod", environment={"D": str(project)})
+        java_app.test("--include-tag=pod", environment=client_environment() | {"D": str(project)})
 
 
 @pytest.mark.full
@@ -63,7 +62,7 @@ def test_spring_starts_with_its_usual_command(build, maven, project, tool):
         pytest.skip("scripts/deps --full installs Gradle")
     words = ["mvn", "-q", "-B", "spring-boot:run"] if tool == "maven" else [gradle, "--no-daemon", "bootRun"]
     shutil.copytree(ROOT / "examples/spring", project, ignore=IGNORED, dirs_exist_ok=True)
-    with up(build, "--dir", ".holdfast", "--pods", "1"), billing(project) as service, holdfast.Client() as client:
+    with up(build, "--dir", ".holdfast", "--pods", "1"), billing(project) as service, local_client() as client:
         service.start([*words, maven.repository], JAVA_TOOL_OPTIONS=QUICK[0])
         wait_until(lambda: service.health() == "UP", PATIENCE, "the connection")
         assert [client.task(service.create("i1")).result(PATIENCE)] == service.payments("i1") == ["charge-1"]
@@ -74,7 +73,9 @@ def test_the_client_works_on_the_embedded_broker(build, project, java_app):
     (project / "target").mkdir()
     pack(project / "target/app.jar", java_app.classes, "apps", "apps.Shop", java_app.libraries)
     with up(build, *JAR, JDK_JAVA_OPTIONS=" ".join(QUICK)):
-        java_app.test("--include-methodname=.*(valuesArriveExactly|aSecondSubmission.*)")
+        java_app.test(
+            "--include-methodname=.*(valuesArriveExactly|aSecondSubmission.*)", environment=client_environment()
+        )
 
 
 @pytest.mark.full

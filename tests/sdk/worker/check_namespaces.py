@@ -20,6 +20,7 @@ from tests.sdk.remote import PRODUCTION, listen, serving
 assert not run("ip", "-o", "address"), "this file changes the network; run it with unshare --net"
 run("ip", "link", "set", "lo", "up")
 HERE, THERE = "192.0.2.1", "192.0.2.2"
+SECRET = "secret-for-the-image"
 NEXT_ATTEMPT = "SELECT 1 FROM holdfast.worker_leases WHERE epoch > 1"
 DROP = "table ip loss { chain input { type filter hook input priority 0; iifname wire drop; }; }"
 
@@ -81,10 +82,11 @@ def test_the_script_of_the_image_offers_all_four_ports(request, build, project, 
     for port in 7400, 7420, 7432, 7492:  # as Docker publishes them
         start(str(port), ["socat", f"TCP4-LISTEN:{port},bind=127.0.0.1,fork,reuseaddr", f"TCP4:{THERE}:{port}"])
     container = [*there, "unshare", "--pid", "--mount-proc", "--kill-child", ROOT / "deploy/dev/start"]
-    await_output(start("image", container, PATH=f"{Path(ROOT, build)}/cli:{os.environ['PATH']}"), "Ctrl-C")
+    path = f"{Path(ROOT, build)}/cli:{os.environ['PATH']}"
+    await_output(start("image", container, PATH=path, STACK_SECRET=SECRET), "Ctrl-C")
     guide = (ROOT / "docs/guides/workers.md").read_text().partition("compose.yaml up")[2].partition("```")[0]
     for line in guide.splitlines()[1:]:
-        monkeypatch.setenv(*line.removeprefix("export ").split("="))
+        monkeypatch.setenv(*line.replace("$STACK_SECRET", SECRET).removeprefix("export ").split("="))
     app = start("app", command(request, "python", "hosted"), D=str(project))
     await_output(app, "is serving")
     with psycopg.connect(holdfast.database_url()) as db:

@@ -16,7 +16,7 @@ from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE
 from tests.sdk.connecting import await_event, begin, notes, running_app, unblock, with_socket
 from tests.sdk.languages import command
-from tests.sdk.local import await_output, up
+from tests.sdk.local import await_output, local_client, up
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -135,7 +135,7 @@ def test_an_application_finds_up_and_its_database(build, project, words, monkeyp
     app = Pod("app", project / "app.log").launch(script, {"D": str(project)}, stdin=subprocess.PIPE)
     try:
         await_output(app, "holdfast up")
-        with up(build, "--set", "api.listen=127.0.0.1:0") as stack, holdfast.Client() as client:
+        with up(build, "--set", "api.listen=127.0.0.1:0") as stack, local_client() as client:
             await_output(stack, "is serving")
             with psycopg.connect(holdfast.database_url()) as connection:
                 connection.execute("CREATE TABLE orders (id int)")

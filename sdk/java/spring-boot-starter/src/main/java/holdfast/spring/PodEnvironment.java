@@ -37,7 +37,7 @@ final class PodEnvironment implements ApplicationListener<ApplicationEnvironment
             if (passed != null) { // "holdfast up APP" starts the application before it writes the file
                 URI url = URI.create(passed);
                 return Optional.of("jdbc:postgresql://" + url.getHost() + ":" + url.getPort() + url.getRawPath()
-                        + "?user=" + url.getRawUserInfo());
+                        + "?user=" + url.getRawUserInfo().replaceFirst(":", "&password="));
             }
             return Optional.ofNullable(Json.parse(Files.readString(Path.of(".holdfast/stack.json")))
                     .path("jdbc_url")
