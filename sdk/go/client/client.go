@@ -22,6 +22,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -42,7 +43,8 @@ var (
 	ErrClosed = errors.New("the client is closed")
 )
 
-// Config says where holdfast is. In the folder of a running "holdfast up APP", the zero Config finds it.
+// Config says where holdfast is. In the folder of a running "holdfast up APP", the zero Config finds it,
+// except in a test.
 type Config struct {
 	// Brokers defaults to HOLDFAST_KAFKA_BOOTSTRAP_SERVERS.
 	Brokers []string
@@ -57,7 +59,7 @@ type Config struct {
 	// ControlTopic is the pods' ingest.control_topic. It defaults to HOLDFAST_INGEST_CONTROL_TOPIC.
 	ControlTopic string
 	// API is the URL of "holdfast serve", and Token its credential.
-	// They default to HOLDFAST_CLIENT_API and HOLDFAST_CLIENT_TOKEN.
+	// They default to HOLDFAST_CLIENT_API and HOLDFAST_CLIENT_TOKEN, then to the stack of "holdfast up".
 	API, Token string
 	// Transport carries the API's requests. It defaults to [http.DefaultTransport].
 	Transport http.RoundTripper
@@ -107,9 +109,14 @@ func (config *Config) complete() error {
 		TopicPrefix  string `json:"topic_prefix"`
 		ControlTopic string `json:"control_topic"`
 		ConsoleURL   string `json:"console_url"`
+		APIToken     string `json:"api_token"`
 	}
 	if len(config.Brokers) == 0 {
 		brokers := os.Getenv("HOLDFAST_KAFKA_BOOTSTRAP_SERVERS")
+		if brokers == "" && testing.Testing() {
+			return errors.New(`no Kafka address: a test does not use "holdfast up" by default; ` +
+				"mock the client, or set Config.Brokers or HOLDFAST_KAFKA_BOOTSTRAP_SERVERS")
+		}
 		if brokers == "" {
 			text, err := os.ReadFile(".holdfast/stack.json")
 			if errors.Is(err, fs.ErrNotExist) {
@@ -131,6 +138,9 @@ func (config *Config) complete() error {
 	config.ControlTopic = cmp.Or(config.ControlTopic, os.Getenv("HOLDFAST_INGEST_CONTROL_TOPIC"), stack.ControlTopic, config.TasksTopic)
 	config.API = cmp.Or(config.API, os.Getenv("HOLDFAST_CLIENT_API"), stack.ConsoleURL)
 	config.Token = cmp.Or(config.Token, os.Getenv("HOLDFAST_CLIENT_TOKEN"))
+	if config.API == stack.ConsoleURL {
+		config.Token = cmp.Or(config.Token, stack.APIToken)
+	}
 	return names.Identifier("TenantID", config.TenantID)
 }
 

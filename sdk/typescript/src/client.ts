@@ -29,6 +29,7 @@ import { follow, request as sendRequest, type StreamEvent, type StreamOptions } 
 import { revive } from "./values/type-changes.js";
 import { type Duration, encode, identifier, optionalMs, plainInput, plainPayload, snakeCase } from "./values/values.js";
 import { type SentRequest, Wait } from "./client/wait.js";
+import { inTest } from "./worker/host.js";
 
 const MAX_RECORD_BYTES = 900_000;
 const ORDERING_OPTIONS = ["ordered", "debounce_ms", "stop_on_failure", "entity"];
@@ -37,7 +38,7 @@ const STACK_FILE = ".holdfast/stack.json";
 const REASON = "SDK client"; // for the audit log
 
 export interface ClientOptions {
-  /** Default: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then the stack of `holdfast up APP` in this directory. */
+  /** Default: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then the stack of `holdfast up APP` in this directory, except in a test. */
   brokers?: string;
   /** For signals, and for tasks given by name. Default: whether an App in this process has that setting. */
   preserveTypes?: boolean;
@@ -51,7 +52,7 @@ export interface ClientOptions {
   kafka?: KafkaOptions;
   /** URL of `holdfast serve`. Default: HOLDFAST_CLIENT_API, then the stack of `holdfast up APP`. */
   api?: string;
-  /** For the API. Default: HOLDFAST_CLIENT_TOKEN. */
+  /** For the API. Default: HOLDFAST_CLIENT_TOKEN, then for the API of `holdfast up` its secret. */
   token?: string;
 }
 
@@ -90,11 +91,18 @@ interface Stack {
   topic_prefix: string;
   control_topic?: string;
   console_url?: string;
+  api_token?: string;
 }
 
 function locate(options: ClientOptions): Stack {
   const bootstrap = options.brokers ?? process.env.HOLDFAST_KAFKA_BOOTSTRAP_SERVERS;
   if (bootstrap) return { bootstrap, topic_prefix: process.env.HOLDFAST_TOPICS_PREFIX ?? "holdfast." };
+  if (inTest()) {
+    throw new HoldfastError(
+      'no Kafka address: a test does not use "holdfast up" by default; ' +
+        'mock the client, pass "brokers", or set HOLDFAST_KAFKA_BOOTSTRAP_SERVERS',
+    );
+  }
   if (existsSync(STACK_FILE)) return JSON.parse(readFileSync(STACK_FILE, "utf8"));
   throw new HoldfastError(
     'no Kafka address: pass "brokers", set HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, or run "holdfast up APP" here',
@@ -131,12 +139,14 @@ export class Client {
     const prefix = options.topicPrefix ?? stack.topic_prefix;
     const kafka = { ...options.kafka, brokers: options.kafka?.brokers ?? stack.bootstrap.split(/\s*,\s*/) };
     const url = options.api || process.env.HOLDFAST_CLIENT_API || stack.console_url;
+    const token =
+      options.token || process.env.HOLDFAST_CLIENT_TOKEN || (url === stack.console_url ? stack.api_token : undefined);
     this.tenantId = identifier("tenantId", options.tenantId ?? "default");
     this.preserveTypes = options.preserveTypes;
     this.tasksTopic = options.tasksTopic ?? `${prefix}tasks`;
     this.controlTopic =
       (options.controlTopic ?? process.env.HOLDFAST_INGEST_CONTROL_TOPIC ?? stack.control_topic) || this.tasksTopic;
-    this.api = url ? new Api(url, options.token || process.env.HOLDFAST_CLIENT_TOKEN, this.tenantId) : undefined;
+    this.api = url ? new Api(url, token, this.tenantId) : undefined;
     this.connection = new Connection(kafka);
     this.reader = new TopicReader(this.connection, `${prefix}results`, this.tenantId);
     this.results = new Results(this.reader, (wait) => this.findEarlier(wait));

@@ -132,8 +132,8 @@ test("failures reach Sentry once each, in the scope of their own execution", asy
 function besideUp(program, env) {
   const cwd = mkdtempSync(`${import.meta.dirname}/up-`);
   mkdirSync(`${cwd}/.holdfast`);
-  writeFileSync(`${cwd}/.holdfast/stack.json`, '{"worker_socket": "./pod"}');
-  writeFileSync(`${cwd}/main.mjs`, `import { App } from "holdfast-sdk"; const app = new App(); ${program}`);
+  writeFileSync(`${cwd}/.holdfast/stack.json`, '{"worker_socket": "./pod", "bootstrap": "127.0.0.1:1"}');
+  writeFileSync(`${cwd}/main.mjs`, `import { App, Client } from "holdfast-sdk"; const app = new App(); ${program}`);
   return spawnSync(process.execPath, ["main.mjs"], { cwd, env, encoding: "utf8" });
 }
 
@@ -141,6 +141,12 @@ test("a test does not find the development pod", () => {
   assert.match(besideUp("(await app.connect()).stop()", {}).stderr, /waiting for a pod at/);
   assert.match(besideUp("await app.connect()", { NODE_ENV: "test" }).stderr, /a test connects/);
   assert.match(besideUp('import "node:test"; await app.connect()', {}).stderr, /a test connects/);
+});
+
+test("a test's client does not find the development stack", () => {
+  assert.equal(besideUp("await new Client().close()", {}).status, 0);
+  assert.match(besideUp("new Client()", { NODE_ENV: "test" }).stderr, /a test does not use/);
+  assert.match(besideUp('import "node:test"; new Client()', {}).stderr, /a test does not use/);
 });
 
 test("in Next.js, the worker stops before the signal takes effect", () => {

@@ -11,7 +11,6 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, 
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import datetime
-from pathlib import Path
 from typing import Any, Literal, Self, TypedDict, Unpack, cast, overload
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
@@ -37,6 +36,7 @@ from ._values._values import (
     signal_payload,
     without_none,
 )
+from ._worker import _stack
 from .api import Api, ApiError, Approval, ResultGone, RunFilter, RunInfo, ScheduleOptions, TaskNotFound
 from .app import Task
 from .errors import HoldfastError, TaskFailed
@@ -90,7 +90,7 @@ class ClientOptions(TypedDict, total=False):
     api: str
     """URL of `holdfast serve`. Default: HOLDFAST_CLIENT_API, then the stack of `holdfast up APP`."""
     token: str
-    """For the API. Default: HOLDFAST_CLIENT_TOKEN."""
+    """For the API. Default: HOLDFAST_CLIENT_TOKEN, then for the API of `holdfast up` its secret."""
     tasks_topic: str
     """Full name of the tenant's own topic, if it has one in ingest.tenants."""
     control_topic: str
@@ -162,7 +162,8 @@ class Submission[Out]:
 class Client:
     """Thread-safe. A method that sends returns once Kafka has stored the record, or raises KafkaException.
 
-    `brokers` defaults to HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then to the stack of `holdfast up APP` in this directory.
+    `brokers` defaults to HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then to the stack of `holdfast up APP` in this directory,
+    except under a test runner.
     Connections are opened on first use in each process, so a client may be created before a web server forks.
     """
 
@@ -170,9 +171,11 @@ class Client:
         brokers = brokers or os.environ.get("HOLDFAST_KAFKA_BOOTSTRAP_SERVERS")
         prefix = os.environ.get("HOLDFAST_TOPICS_PREFIX", "holdfast.")
         stack: Object = {}
+        self._uses_up = not brokers
         if not brokers:
+            self._keep_tests_from_up()
             try:
-                stack = json.loads(Path(".holdfast/stack.json").read_text())
+                stack = json.loads(_stack.FILE.read_text())
             except FileNotFoundError:
                 raise HoldfastError(
                     'no Kafka address: pass one, set HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, or run "holdfast up APP" here'
@@ -187,6 +190,8 @@ class Client:
         self._control = options.get("control_topic", control) or self._tasks
         url = options.get("api") or os.environ.get("HOLDFAST_CLIENT_API") or stack.get("console_url")
         token = options.get("token") or os.environ.get("HOLDFAST_CLIENT_TOKEN")
+        if not token and url == stack.get("console_url"):
+            token = stack.get("api_token")
         self._api = Api(url, token, self.tenant_id) if url else None
         self._kafka: Object = {"bootstrap.servers": brokers, **options.get("kafka", {})}
         self._connections: dict[int, Connection] = {}
@@ -202,14 +207,24 @@ class Client:
         if connection := self._connections.pop(os.getpid(), None):
             connection.close()
 
+    def _keep_tests_from_up(self) -> None:
+        """Called again on use, because Django imports the application before its test runner starts."""
+        if self._uses_up and _stack.in_test():
+            raise HoldfastError(
+                'no Kafka address: a test does not use "holdfast up" by default; '
+                "mock the client, pass an address, or set HOLDFAST_KAFKA_BOOTSTRAP_SERVERS"
+            )
+
     def _connection(self) -> Connection:
         if connection := self._connections.get(os.getpid()):
             return connection
+        self._keep_tests_from_up()
         connection = Connection(self._kafka, ResultTopics(self._results, self.tenant_id))
         connection.poller = Poller(self._api, connection.reader) if self._api else None
         return self._connections.setdefault(os.getpid(), connection)
 
     def _need_api(self) -> Api:
+        self._keep_tests_from_up()
         if self._api is None:
             raise HoldfastError('this method needs the HTTP API: pass api=URL, or run "holdfast up APP" here')
         return self._api

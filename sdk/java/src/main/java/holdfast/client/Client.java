@@ -13,6 +13,7 @@ import holdfast.Tool;
 import holdfast.internal.Entities;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
+import holdfast.internal.TestRunners;
 import holdfast.internal.Values;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -67,7 +68,7 @@ public final class Client implements AutoCloseable {
 
         private Builder() {}
 
-        /** Default: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then the stack of {@code holdfast up APP} in this directory. */
+        /** Default: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then, except in a test, {@code holdfast up} in this directory. */
         public Builder brokers(String value) {
             brokers = value;
             return this;
@@ -96,7 +97,7 @@ public final class Client implements AutoCloseable {
             return this;
         }
 
-        /** For the API. Default: HOLDFAST_CLIENT_TOKEN. */
+        /** For the API. Default: HOLDFAST_CLIENT_TOKEN, then for the API of {@code holdfast up} its secret. */
         public Builder token(String value) {
             token = value;
             return this;
@@ -144,9 +145,13 @@ public final class Client implements AutoCloseable {
                 settings.api,
                 System.getenv("HOLDFAST_CLIENT_API"),
                 stack.path("console_url").textValue());
-        api = url == null
-                ? null
-                : new Api(url, first(settings.token, System.getenv("HOLDFAST_CLIENT_TOKEN")), tenantId);
+        String token = first(
+                settings.token,
+                System.getenv("HOLDFAST_CLIENT_TOKEN"),
+                stack.path("console_url").asText().equals(url)
+                        ? stack.path("api_token").textValue()
+                        : null);
+        api = url == null ? null : new Api(url, token, tenantId);
         kafka = new Kafka(
                 first(brokers, stack.path("bootstrap").textValue()), settings.kafka, prefix + "results", tenantId);
         reader = new ResultReader(kafka);
@@ -170,6 +175,10 @@ public final class Client implements AutoCloseable {
     }
 
     private static JsonNode stack() {
+        if (TestRunners.isActive()) {
+            throw new HoldfastException("no Kafka address: a test does not use \"holdfast up\" by default; mock the"
+                    + " client, or set brokers or HOLDFAST_KAFKA_BOOTSTRAP_SERVERS");
+        }
         try {
             return Json.parse(Files.readString(Path.of(".holdfast/stack.json")));
         } catch (IOException e) {

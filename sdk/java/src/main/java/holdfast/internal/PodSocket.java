@@ -8,7 +8,6 @@ import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.Arrays;
 import java.util.concurrent.locks.LockSupport;
 
 /** A pod's socket. It is non-blocking, because interrupting a step that writes to a blocking channel would close it. */
@@ -27,14 +26,6 @@ final class PodSocket implements Transport.Connection {
             socket.close();
             throw e;
         }
-    }
-
-    /** Returns whether a test runner is executing in this process. Having one on the class path does not count. */
-    static boolean inTest() {
-        return Thread.getAllStackTraces().values().stream()
-                .flatMap(Arrays::stream)
-                .map(StackTraceElement::getClassName)
-                .anyMatch(name -> name.startsWith("org.junit.") || name.startsWith("org.testng."));
     }
 
     /** Returns the socket that the environment or {@code holdfast up} names, or null. */

@@ -27,7 +27,7 @@ public final class Serving implements holdfast.Worker {
     private final Registry registry;
     private final String socket;
     private final Tickets tickets; // unused on pipes
-    private final boolean inTest = PodSocket.inTest();
+    private final boolean inTest = TestRunners.isActive();
     private final CountDownLatch answered = new CountDownLatch(1);
     private final CountDownLatch stopping = new CountDownLatch(1);
     private final CountDownLatch ended = new CountDownLatch(1);
@@ -52,7 +52,7 @@ public final class Serving implements holdfast.Worker {
         if (PodPipes.offered() && PodPipes.problem() != null) {
             System.err.println("holdfast: " + PodPipes.problem());
             return 2;
-        } else if (!PodPipes.offered() && PodSocket.find(PodSocket.inTest()) == null) {
+        } else if (!PodPipes.offered() && PodSocket.find(TestRunners.isActive()) == null) {
             System.err.println("holdfast: a pod must start this program or listen for it: run \"holdfast up APP.jar\","
                     + " start \"holdfast up\" in this folder first, or set HOLDFAST_WORKER_SOCKET");
             return 2;
