@@ -50,7 +50,7 @@ static enum outcome check_changes(struct migration *m)
         return o;
     struct text list CLEANUP(text_free) = TEXT_EMPTY;
     text_add_str(&list, "this upgrade changes the behaviour of programs that are in use; see "
-                        "\"Upgrading to 0.10.0\" in the changelog\n");
+                        "the upgrade steps in the changelog\n");
     for (int i = 0; i < PQntuples(result); i++)
         text_addf(&list, "\n%s: %s\n  %s\n", PQgetvalue(result, i, 0), PQgetvalue(result, i, 1),
                   PQgetvalue(result, i, 2));

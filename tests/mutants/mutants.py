@@ -89,7 +89,7 @@ LISTED = (
            (("pool/ingest/submit.c", "        items[i] = submit_item(records[i]);\n    int64_t start_us",
              "        items[i] = submit_item(records[i]), broker_done(records[i]->raw);\n    int64_t start_us"),),
            scene("offset_after_durable")),
-    Mutant("relay_identity", "relay identity", "lost writes go unnoticed, and release 0.9.0 repeats the last batch",
+    Mutant("relay_identity", "relay identity", "lost writes go unnoticed",
            (("outbox/relay/relay_batch.c", "    result = broker_txn_produce(b->shard->txn, &identity, 0, &error);\n",
              "    result = identity.key.n > 0 ? BROKER_OK : BROKER_REFUSED;\n"),),
            integration("relay/test_relay.py::test_identities_name_what_was_published")),

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from release import LATEST, cached, extract, released_clients
+from release import COMMITS, LATEST, cached, extract, released_clients
 from stack import DEPS, ROOT
 
 from tests.sdk.java.fixtures import QUICK, class_path, jars, javac, sdk_jar
@@ -68,7 +68,8 @@ class CCompiler:
 
     def __init__(self, folder, version):
         self.folder = folder
-        extract(version, folder, "pool/include")
+        self.headers = "pool/include" if list(COMMITS).index(version) < list(COMMITS).index("0.10.0") else "sdk/c/include"
+        extract(version, folder, self.headers)
         self.yyjson = cached(
             version, "yyjson.o", lambda _, target: self.cc("-c", f"{DEPS}/yyjson/yyjson.c", "-o", target)
         )
@@ -82,7 +83,7 @@ class CCompiler:
         (self.folder / "next").rename(self.folder / name)
 
     def build_released(self, source, name, *flags):
-        self.build(self.folder / "pool/include", source, name, flags)
+        self.build(self.folder / self.headers, source, name, flags)
 
     def build_current(self, source, name, *flags):
         self.build(Path(ROOT, "sdk/c/include"), source, name, flags)

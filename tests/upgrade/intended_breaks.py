@@ -21,17 +21,10 @@ BREAKS: dict[str, dict[str, str]] = {
     # "ROUTE: PATH" in a response of the API, such as "/runs: items.[].status"
     "api fields": {},
     # "SCHEMA.NAME" of a function or view that is gone, or has lost a parameter or column
-    "sql": {
-        "holdfast_v1.backlog": "only pods before 0.7.0 called it",
-        "holdfast_v1.commit": "only pods before 0.3.0 called it",
-        "holdfast_v1.retention_sweep": "only pods before 0.7.0 used its cursors",
-    },
-    "metrics": {"holdfast_duplicates_differing": "such records are dead letters"},
+    "sql": {},
+    "metrics": {},
     # "COMMAND --FLAG"
     "flags": {},
     # "SECTION.OPTION" that is gone, or refuses the value that the release printed as its default
-    "options": {
-        "handler.defaults": "the default was 0.5, which is refused",
-        "tool.defaults": "the default was 0.5, which is refused",
-    },
+    "options": {},
 }

@@ -20,6 +20,7 @@ COMMITS = {
     "0.7.0": "6d29ffe3e4c8055abcc9a532750e1c3be3cf2cc0",
     "0.8.0": "e619f729d50c7e9364d4eb2e5005686dd33026fd",
     "0.9.0": "0774b22498499bed24edc2efed28fbf326aa30dc",
+    "0.10.0": "2809f8b07171bbc1ab041286fdaf8ab26a6083dd",
 }
 LATEST = list(COMMITS)[-1]
 

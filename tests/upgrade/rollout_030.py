@@ -46,8 +46,8 @@ class Rollout030(Rollout):
         world.sections["source.paid"] = {"topic": self.payments, "action": "event", "event": "paid", "event_key": "key"}
 
     def setting(self):
-        """The released application needs the defaults 0.7 if it is to serve new pods."""
-        return "0.7" if self.rolling else None
+        """The value of `defaults` in the released application."""
+        return None
 
     def start_with(self, name, binary, sdk):
         commands = {language: shlex.join(map(str, words)) for language, words in sdk.items()}

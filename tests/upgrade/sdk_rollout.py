@@ -43,8 +43,8 @@ CHILDREN = """SELECT p.task_id, c.task_id FROM holdfast.agent_runs p JOIN holdfa
 class Sdk:
     """A copy of the applications that imports the SDKs of one source tree."""
 
-    def __init__(self, folder, tree, package, setting):
-        self.apps, self.python = copy_application(APPS, folder, package, setting), tree / "sdk/python/src"
+    def __init__(self, folder, tree, package):
+        self.apps, self.python = copy_application(APPS, folder, package, None), tree / "sdk/python/src"
 
     def workers(self):
         return (
@@ -57,9 +57,8 @@ class SdkRollout(Rollout):
     def __init__(self, world, version, typescript):
         super().__init__(world, version)
         self.release, self.cohorts = released_clients(version), COHORTS if self.rolling else ("new_sdk",)
-        setting = "0.7" if self.rolling else None
-        self.old_sdk = Sdk(self.folder / "old-sdk", self.release, self.release / "sdk/typescript", setting)
-        self.new_sdk = Sdk(self.folder / "new-sdk", Path(ROOT), typescript, None)
+        self.old_sdk = Sdk(self.folder / "old-sdk", self.release, self.release / "sdk/typescript")
+        self.new_sdk = Sdk(self.folder / "new-sdk", Path(ROOT), typescript)
         self.effects, self.changed = self.folder / "effects", ""
         self.results = {}
         del world.sections["handler.agent"], world.sections["handler.decimals"]

@@ -20,7 +20,7 @@ def test_versions_are_compared_as_numbers(db):
     for version in ("0.2.0", "0.8.12", "0.9.0", "0.10.0", "0.10.0-rc1", "1.0.0"):
         call(db, "pod_report", pod=f"p{version}", version=version, slots={}, uptime_ms=0, ttl_ms=60000)
     call(db, "pod_report", pod="stopped", version="0.8.0", slots={}, uptime_ms=0, ttl_ms=-1000)
-    assert call(db, "admin_status")["outdated_pods"] == ["p0.2.0 (0.2.0)", "p0.8.12 (0.8.12)"]
+    assert call(db, "admin_status")["outdated_pods"] == ["p0.2.0 (0.2.0)", "p0.8.12 (0.8.12)", "p0.9.0 (0.9.0)"]
 
 
 def test_handlers_and_tools_with_earlier_defaults_are_listed(db):

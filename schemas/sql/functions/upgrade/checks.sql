@@ -6,7 +6,7 @@
 -- oldest_release: returns the oldest release whose pods and commands may use this schema.
 CREATE OR REPLACE FUNCTION @schema@.oldest_release() RETURNS text
 LANGUAGE sql IMMUTABLE
-RETURN '0.9.0';
+RETURN '0.10.0';
 
 -- release_numbers: returns a version in a form that sorts 0.10.0 after 0.9.0.
 CREATE OR REPLACE FUNCTION @schema@.release_numbers(p_version text) RETURNS numeric[]
