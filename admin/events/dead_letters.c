@@ -50,7 +50,12 @@ struct entry {
     const struct json_value *summary;
 };
 
-// Adds replayed_at and dismissed_at to each summary and moves it to the arena of `a`.
+struct admin_reply letters_applied(struct admin *a, const struct json_value *letters)
+{
+    return admin_query(a, &query_lookup, value_with(a->arena, NULL, "letters", letters));
+}
+
+// Adds replayed_at, replayed_as and dismissed_at to each summary and moves it to the arena of `a`.
 static bool add_action_times(struct admin *a, struct entry *entries, size_t n)
 {
     struct json_builder *b = json_builder_new(a->arena);
@@ -60,14 +65,17 @@ static bool add_action_times(struct admin *a, struct entry *entries, size_t n)
     const struct json_value *query = json_seal(b, ids);
     struct admin_reply replays = admin_query(a, &query_replays, query);
     struct admin_reply dismissals = replays.error == NULL ? admin_dismissals(a, query) : replays;
+    struct admin_reply applied = dismissals.error == NULL ? letters_applied(a, query) : dismissals;
     for (struct entry *e = entries; e < entries + n; e++) {
         struct span id = value_text(e->summary, "id");
         e->summary =
             value_with(a->arena, e->summary, "replayed_at", json_get_span(replays.value, id));
+        e->summary = value_with(a->arena, e->summary, "replayed_as",
+                                json_get(json_get_span(applied.value, id), "task_id"));
         e->summary =
             value_with(a->arena, e->summary, "dismissed_at", json_get_span(dismissals.value, id));
     }
-    return dismissals.error == NULL;
+    return applied.error == NULL;
 }
 
 // The newest `limit` entries before the cursor, newest first.

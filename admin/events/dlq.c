@@ -58,10 +58,13 @@ static bool add_batch_times(struct admin *a, struct json_builder *b, struct json
     const struct json_value *query = json_seal(b, written);
     struct admin_reply replays = admin_query(a, &query_replays, query);
     struct admin_reply dismissals = replays.error == NULL ? admin_dismissals(a, query) : replays;
-    if (dismissals.error != NULL)
+    struct admin_reply applied = dismissals.error == NULL ? letters_applied(a, query) : dismissals;
+    if (applied.error != NULL)
         return false;
     for (size_t i = 0; i < n; i++) {
         json_put_text(b, lines[i], "replayed_at", value_text(replays.value, ids[i]));
+        json_put_text(b, lines[i], "replayed_as",
+                      value_text(json_get(applied.value, ids[i]), "task_id"));
         json_put_text(b, lines[i], "dismissed_at", value_text(dismissals.value, ids[i]));
     }
     return true;

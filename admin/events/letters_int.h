@@ -41,6 +41,10 @@ const char *letter_request_hash(struct admin *a, struct stored_letter letter, bo
 // Records the action in progress for the listed entry, if `id` names an older record of its family.
 void letter_audit_entry(struct admin *a, struct span id, const struct stored_letter *letter);
 
+// Maps {dead letter ID: time it was written} to {outcome, tenant_id, task_id, run_id} for each one
+// of which a replay was applied.
+struct admin_reply letters_applied(struct admin *a, const struct json_value *letters);
+
 // Reads the whole topic. False: a->failure is set.
 MUST_CHECK bool letters_scan(struct admin *a, broker_scan_fn *each, void *opaque);
 // The letter is valid during the call only.

@@ -2,7 +2,7 @@
 //
 // The database remembers a rejection under the record's request ID, so a replay needs another one:
 // "replay-<hash of the original>-<n>". n only advances past rejected attempts, so at most one
-// replay of a record takes effect.
+// replay of a record takes effect. The hash depends on neither the options nor a correction.
 #include "admin/events/letters_int.h"
 
 #include <stdio.h>
@@ -196,8 +196,8 @@ static bool is_conflict(const struct stored_letter *letter)
     return span_eq_text(letter->facts.reason, dead_reason_word(DEAD_REQUEST_CONFLICT));
 }
 
-// The replay's request ID would turn off the deduplication that the record had by default, so the
-// record states it. `m` is the record, decoded with that ID.
+// With the replay's request ID, a used task ID would be a conflict, so the record states the
+// deduplication that it had by default. `m` is the record, decoded with that ID.
 static const char *dedup_of(const struct stored_letter *letter, const struct json_value *record,
                             const struct message *m, const struct replay_changes *changes)
 {
@@ -211,18 +211,34 @@ static const char *dedup_of(const struct stored_letter *letter, const struct jso
 }
 
 // A conflicting record that was resent has several dead letters, which are one piece of work.
-static const char *content_hash(const struct stored_letter *letter, const struct json_value *record,
-                                struct arena *arena)
+// Clients give each resend a new request ID, so that counts only without "dedup": "task_id".
+static const char *content_hash(const struct stored_letter *letter, struct arena *arena)
 {
-    const struct json_value *input = json_get(record, "input");
-    const char *content = arena_printf(
-        arena, "%.*s\n%s\n%s", SPAN_ARG(letter->facts.topic),
-        json_write(value_with(arena, value_with(arena, NULL, "task", json_get(record, "task_id")),
-                              "handler", json_get(record, "handler")),
-                   arena)
-            .p,
-        input != NULL ? input_digest(input, arena).p : "");
+    const struct json_value *record = letter->parsed, *input = json_get(record, "input");
+    const struct json_value *names = value_with(arena, NULL, "task", json_get(record, "task_id"));
+    names = value_with(arena, names, "handler", json_get(record, "handler"));
+    if (json_get(record, "request_id") != NULL &&
+        !span_eq_text(value_text(record, "dedup"), "task_id"))
+        names = value_with(arena, names, "request", json_get(record, "request_id"));
+    const char *content =
+        arena_printf(arena, "%.*s\n%s\n%s", SPAN_ARG(letter->facts.topic),
+                     json_write(names, arena).p, input != NULL ? input_digest(input, arena).p : "");
     return digest_span(span_of(content), arena).p + strlen("sha256:");
+}
+
+static bool is_first_conflict_of_submission(const struct stored_letter *letter)
+{
+    return is_conflict(letter) && json_get(letter->parsed, "handler") != NULL &&
+           strcmp(id_field(letter->parsed), "request_id") == 0 &&
+           !is_replay_id(value_text(letter->parsed, "request_id"));
+}
+
+// Lets applied_replays() find the request, also if this command ends before a pod has applied it.
+static void audit_request(struct admin *a, const struct message *m)
+{
+    a->audit.details = value_with_text(a->arena, a->audit.details, "tenant_id", m->tenant_id);
+    a->audit.details = value_with_text(a->arena, a->audit.details, "task_id", m->task_id);
+    a->audit.details = value_with_text(a->arena, a->audit.details, "request_key", m->request_key);
 }
 
 static struct admin_reply replay_request(struct admin *a, const struct stored_letter *letter,
@@ -231,8 +247,8 @@ static struct admin_reply replay_request(struct admin *a, const struct stored_le
 {
     if (!span_is_null(changes->task_id))
         record = value_with_text(a->arena, record, "task_id", changes->task_id);
-    if (changes->run_again && is_conflict(letter) && json_get(record, "handler") != NULL)
-        hash = content_hash(letter, record, a->arena);
+    if (is_first_conflict_of_submission(letter))
+        hash = content_hash(letter, a->arena);
     const struct message_limits limits = {.tenant = tenant_of(a->cfg, letter->facts.topic),
                                           .ignore_unknown_fields =
                                               a->cfg->ingest.ignore_unknown_fields};
@@ -262,6 +278,7 @@ static struct admin_reply replay_request(struct admin *a, const struct stored_le
         if (found.error != NULL)
             return found;
         const struct json_value *earlier = json_get(found.value, "request");
+        audit_request(a, &message);
         if (!json_is(earlier, JSON_OBJECT))
             return send_request(a, letter, &message, raw.key, query);
         if (outcome_class(admin_request_reply(a, earlier).outcome) == CLASS_DONE)
@@ -383,7 +400,9 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
     if (request == NULL || !request->accepted)
         return admin_fail(a, OUTCOME_INVALID, pass_record, "the event is still invalid: %s",
                           request != NULL ? request->reject.detail.p : "no source selects it");
-    const struct message message = request->message;
+    struct message message = request->message;
+    if (message.type == MESSAGE_SUBMIT && is_conflict(&letter)) // only --run-again reuses the ID
+        message.dedup = SPAN_LIT("task_id");
     if (message.type == MESSAGE_EVENT) // no record can carry it
         return admin_store_event(a, &message);
     const char *hash = original_hash(
@@ -399,6 +418,20 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
                           hash, changes);
 }
 
+// The value is NULL unless an earlier replay of the letter's family was applied.
+static struct admin_reply earlier_replay(struct admin *a, struct span id,
+                                         const struct stored_letter *letter)
+{
+    char at[CLOCK_TEXT_SIZE];
+    const char *listed = letter->replaced_by != NULL ? letter->replaced_by
+                                                     : arena_dup_text(a->arena, id);
+    clock_format(letter->record.timestamp_ms * CLOCK_MS, at);
+    struct admin_reply found =
+        letters_applied(a, value_with_text(a->arena, NULL, listed, span_of(at)));
+    found.value = json_get(found.value, listed);
+    return found;
+}
+
 static struct admin_reply replay_letter(struct admin *a, struct span id,
                                         const struct replay_changes *changes)
 {
@@ -408,6 +441,11 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
         return a->failure;
     letter_audit_entry(a, id, &letter);
     a->letters.expires_us = 0;
+    struct admin_reply earlier = earlier_replay(a, id, &letter);
+    if (earlier.error != NULL)
+        return earlier;
+    if (earlier.value != NULL)
+        return admin_request_reply(a, earlier.value);
     if (is_conflict(&letter) && corrected == NULL && span_is_null(changes->task_id) &&
         !changes->run_again)
         return admin_fail(a, OUTCOME_NOT_ALLOWED,

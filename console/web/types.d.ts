@@ -337,7 +337,7 @@ type Resolution = Record<"matched" | "ambiguous" | "absent" | "other_rows" | "de
 };
 type OperationDetail = Operation & UnknownOperation & Approval & { remote_id_warning?: string; remote_key: string | null; run_status: string; declaration: { compensate_tool?: string }; undo_state: string | null };
 
-interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at" | "dismissed_at" | "replaced_by", string | null> {
+interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at" | "replayed_as" | "dismissed_at" | "replaced_by", string | null> {
   rejected_replays: number;
   id: string;
   at: string;

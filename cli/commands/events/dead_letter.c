@@ -63,6 +63,7 @@ static void print_replay(const struct admin_reply *r)
         detail = "this request was already applied";
     printf("%s: ", outcome_word(r->outcome));
     print_safely(stdout, *detail != '\0' ? detail : outcome_sentence(r->outcome));
+    print_field("; task ", r->value, "task_id");
     print_field("; run ", r->value, "run_id");
     putchar('\n');
 }

@@ -22,7 +22,9 @@ static void print_letter(void *opaque, const struct json_value *v, struct span n
     text_add_str(&t, field_line(v, "detail", arena));
     if (field_integer(v, "rejected_replays") > 0)
         text_addf(&t, " (rejected replays: %lld)", field_integer(v, "rejected_replays"));
-    if (json_is(json_get(v, "replayed_at"), JSON_STRING))
+    if (json_is(json_get(v, "replayed_as"), JSON_STRING))
+        text_addf(&t, " (replayed as task %s)", field_text(v, "replayed_as"));
+    else if (json_is(json_get(v, "replayed_at"), JSON_STRING))
         text_addf(&t, " (replayed)");
     if (json_is(json_get(v, "dismissed_at"), JSON_STRING))
         text_addf(&t, " (dismissed)");

@@ -6,11 +6,13 @@ import { h } from "../dom.js";
 import { AGES, filterForm, listQuery, selectFilter, shownFilter, textFilter } from "../filters.js";
 import { dateTime, plural, words } from "../format.js";
 
-/** @type {Record<string, string>} */
-const REPLAYED = {
-  waiting: "Sent the record, but it is not applied yet. If it is rejected, the list shows why.",
-  duplicate: "An earlier replay was applied, so this one did nothing.",
-};
+/** @param {{ outcome: string, task_id?: string | null }} answer */
+function replayed({ outcome, task_id }) {
+  const task = task_id ? ` as task ${task_id}` : "";
+  if (outcome === "waiting") return "Sent the record, but it is not applied yet. If it is rejected, the list shows why.";
+  if (outcome === "duplicate") return `An earlier replay was applied${task}, so this one did nothing.`;
+  return `Replayed the record: ${words(outcome)}.`;
+}
 
 /** @param {DeadLetter} letter */
 function state({ replayed_at, dismissed_at, rejected_replays, replaced_by }) {
@@ -79,7 +81,7 @@ export async function deadLetterPage(route) {
       ],
       jsonField("Corrected record", "record", "Leave empty to send the original. If you copy it from this page, restore any masked values."),
     ],
-    run: (values) => post(`${url}/replay`, values).then(({ outcome }) => REPLAYED[outcome] ?? `Replayed the record: ${words(outcome)}.`),
+    run: (values) => post(`${url}/replay`, values).then(replayed),
   });
   /** @returns {import("../actions.js").Dialog} */
   const dismiss = () => ({
@@ -97,6 +99,7 @@ export async function deadLetterPage(route) {
         Topic: letter.original_topic,
         Rejected: time(letter.at, dateTime),
         Replayed: time(letter.replayed_at, dateTime),
+        "Replayed as task": letter.replayed_as,
         Dismissed: time(letter.dismissed_at, dateTime),
         Size: plural(letter.bytes, "byte"),
         Code: code(letter.reason),

@@ -10,6 +10,7 @@
 -- With "operations" (up to 200 IDs), it maps each to {undo, sent}: its undo_report(), and its listed_request() if
 -- "requests" is true and the login is an operator.
 -- With "tool", it is {declaration}: what the pods last registered.
+-- With "letters", it is applied_replays().
 -- With "filter", it is {unmatched}: see unmatched_filters().
 -- run.superseded: an invalid submission came after the run's last change, and was meant for the run's handler.
 -- Errors: 25001. Locks: none.
@@ -48,6 +49,9 @@ BEGIN
                                    THEN @schema@.listed_request(o) END)
                      FROM @schema@.tool_operations o WHERE o.operation_id = wanted.id)), '{}')
           FROM (SELECT jsonb_array_elements_text(p_query -> 'operations') LIMIT 200) AS wanted(id);
+        RETURN;
+    ELSIF p_query ? 'letters' THEN
+        RETURN QUERY SELECT @schema@.applied_replays(p_query -> 'letters');
         RETURN;
     ELSIF p_query ? 'filter' THEN
         RETURN QUERY SELECT jsonb_build_object('unmatched', @schema@.unmatched_filters(p_query));
