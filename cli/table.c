@@ -129,7 +129,8 @@ const struct command command_table[] = {
      "holds a JSON array, JSON Lines or concatenated JSON; if any record is invalid, none is\n"
      "submitted. Returns when Kafka has the records. A pod can still reject one or drop it as a\n"
      "duplicate. To report that for the first 100, the command waits up to 5 s at a terminal, or\n"
-     "30 s in the folder of holdfast up. Otherwise, use --wait or holdfast show.",
+     "30 s in the folder of holdfast up. Otherwise, use --wait or holdfast show. The exit code\n"
+     "is 1 if it has seen a rejection.",
      OPTIONS(
          {"task", 0, "TASK", "the task ID"},
          {"handler", 0, "NAME", "the handler that executes it (default: plan)"},
@@ -137,7 +138,7 @@ const struct command command_table[] = {
          OPTION_TENANT,
          {"request-id", 0, "ID", "idempotency key: the same key never submits twice"},
          {"dedup", 0, "MODE",
-          "none: run a task ID again (also for FILE); task_id: do not, even with a request ID"},
+          "none: run a used task ID again; task_id: it is a duplicate (also for FILE)"},
          {"priority", 0, "N", "-1000 to 1000; higher runs first (default: 0)"},
          {"label", 'l', "KEY=VALUE", "a label of the run; may be repeated"},
          {"not-before", 0, "TIME", "earliest start: RFC 3339, Unix time, or a delay such as 15m"},
@@ -287,6 +288,7 @@ const struct command command_table[] = {
          {"allow-superseded", 0, NULL, "apply an older input of an ordered key after a newer one"},
          {"allow-after-hook", 0, NULL,
           "confirm that the failure hook undoes no work that the retry reuses"},
+         {"allow-succeeded", 0, NULL, "execute a task again that has succeeded"},
          {"allow-unsettled", 0, NULL,
           "proceed despite an unknown operation, whose effect may be repeated (needs --reason)"},
          {"request-id", 0, "ID", "idempotency key (default: a new one)"}),
@@ -367,6 +369,7 @@ const struct command command_table[] = {
          {"allow-superseded", 0, NULL, "apply an older input of an ordered key after a newer one"},
          {"allow-after-hook", 0, NULL,
           "confirm that the failure hook undoes no work that the retry reuses"},
+         {"allow-succeeded", 0, NULL, "execute a task again that has succeeded"},
          {"fresh", 0, NULL, "repeat tool calls that already succeeded"}),
      EXAMPLES_AND_JSON(
          {"holdfast bulk retry --handler invoice --ended-since 2h --dry-run", "preview"},
@@ -774,7 +777,7 @@ const struct command command_table[] = {
      "send dead letters to their topic again (operator)",
      "Fix the cause first, or pass a corrected record. Needs --reason. The record gets a new "
      "request ID\n"
-     "derived from the original, so repeating a successful replay does nothing. Warns if an\n"
+     "derived from the original, so it is applied at most once, whatever the options. Warns if an\n"
      "ordered or debounced task now follows a later event of its key. A request_conflict needs\n"
      "--task, --run-again or --record.",
      OPTIONS(
@@ -808,7 +811,7 @@ const struct command command_table[] = {
     {"migrate", "", 0, 0, command_migrate, "install or upgrade the schema in PostgreSQL",
      "Takes an advisory lock and uses a lock timeout, so it is safe to repeat and to run from\n"
      "several hosts at once. Needs a login that can create schemas, and normally roles.\n"
-     "An upgrade is refused while a pod before 0.9.0 is live. If it changes the behaviour of\n"
+     "An upgrade is refused while a pod before 0.10.0 is live. If it changes the behaviour of\n"
      "programs that are in use, it lists them and changes nothing until you confirm it.",
      OPTIONS({"accept-changes", 0, NULL, "confirm the listed changes of behaviour, and upgrade"},
              {"print", 0, NULL, "print the SQL script for psql instead of running it"},

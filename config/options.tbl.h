@@ -109,7 +109,7 @@ OPTION(ingest, tenants, TEXT, "", 0, 0, "", 0,
        "Additional task topics and the tenant that owns each, as topic=tenant pairs separated by commas")
 OPTION(ingest, dedup_topics, TEXT, "", 0, 0, "", 0,
        "Full names of topics, separated by commas, on which a submission is a duplicate if its task_id already has a run. "
-       "That is the default except for records with a request_id or on_active. A record's dedup field overrides this")
+       "Elsewhere, a record with a request_id or on_active is not. A record's dedup field overrides this")
 OPTION(ingest, ignore_unknown_fields, BOOL, "false", 0, 0, "", 0,
        "Ignore unknown top-level fields of a task record instead of rejecting it. Misspelled fields are then ignored too")
 OPTION(ingest, group, TEXT, "holdfast-pods", 0, 0, "", 0, "Consumer group of the pods")

@@ -139,6 +139,7 @@ struct fence_submit_item {
     bool cancel_previous, join, allow_unsettled;
     bool dedup; /* a task that already has a run gets no new one */
     bool default_dedup;       /* the same, unless the record is from before the upgrade to 0.10.0 */
+    bool must_be_new;         /* a task that already has a run is a conflict */
     struct span input_digest; /* NULL: any input is a duplicate */
     struct json_span labels;
     struct json_span kafka_record;
@@ -210,7 +211,7 @@ struct fence_retry_item {
     struct fence_record of;
     struct uuid_opt run_id; /* the run to retry; absent: the task's last */
     struct uuid new_run_id;
-    bool fresh, resume, allow_unsettled, allow_superseded, allow_after_hook;
+    bool fresh, resume, allow_unsettled, allow_superseded, allow_after_hook, allow_succeeded;
     struct span from; /* the step to rewind to, or null */
     struct json_span reply;     /* as in fence_submit_item */
     struct json_span decisions; /* see decide_effects() */

@@ -44,6 +44,7 @@ struct fence_retry_item fence_retry_item_of(const struct message *m, struct uuid
         .kept = {SPAN_LIT("{}")},
         .allow_superseded = m->allow_superseded,
         .allow_after_hook = m->allow_after_hook,
+        .allow_succeeded = m->allow_succeeded,
         .followed_by = {.is_null = true},
         .allow_unsettled = m->allow_unsettled,
         .reason = m->reason,

@@ -286,7 +286,7 @@ static const struct json_value *record_for(struct admin *a, struct admin_actor w
     static const char *const options[] = {
         "resume",          "fresh", "from",    "reuse",   "undo",
         "leave",           "split", "no_undo", "dry_run", "allow_superseded",
-        "allow_after_hook"};
+        "allow_after_hook", "allow_succeeded"};
     for (size_t i = 0; i < COUNT_OF(options); i++)
         if (json_kind(json_get(request, options[i])) != JSON_NULL)
             json_put_copy(b, record, options[i], json_get(request, options[i]));

@@ -233,8 +233,8 @@ static void print_dropped(const struct json_value *record)
     print_safely(stdout, task != NULL ? task : "");
     // The event does not say whether a client repeated the record on purpose.
     printf(": a record was %s; see holdfast show\n",
-           duplicate ? "dropped as a duplicate of an earlier one (normal with on_active, which "
-                       "clients send twice)"
+           duplicate ? "dropped as a duplicate of an earlier one (normal if a client reuses a "
+                       "task ID, because it then sends the record twice)"
                      : "rejected");
 }
 

@@ -77,7 +77,7 @@ function bulkDialog(verb, selection) {
   const decisions = h("div.fields");
   const failing = Boolean(filter.failing) || String(filter.group).startsWith("run-");
   const choice = effectChoices();
-  const overrides = overrideChoices(["allow_superseded", "allow_after_hook"]);
+  const overrides = overrideChoices(["allow_superseded", "allow_after_hook", "allow_succeeded"]);
   const rolledBack = checkbox("Retry the runs that were rolled back instead", "rolled_back", "The calls that were undone are sent again.");
   const controls = h("div.fields", {}, verb === "retry" ? [rolledBack, retryModes(failing), step, decisions, overrides.element] : noUndoChoice());
   const chosen = () => readForm(/** @type {HTMLFormElement} */ (text.closest("form")), ["reason"]);

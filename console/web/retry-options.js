@@ -9,6 +9,7 @@ const OVERRIDES = {
   allow_unsettled: ["Retry despite unsettled operations", "Their effects may happen twice."],
   allow_superseded: ["Allow after a later input", "The older input is applied after a newer one of its key, and may overwrite it."],
   allow_after_hook: ["Allow after a failure hook", "The hook undoes no work that is reused."],
+  allow_succeeded: ["Allow after a success", "The task executes again, and publishes another result."],
 };
 
 /** The labels of the controls for the command's options, which the server's messages name. @type {Record<string, string>} */

@@ -65,7 +65,7 @@ function retryDialog(task, run) {
   const stepField = h("label.field", { hidden: true }, "Step", steps);
   const modes = modeChoices();
   const fromChoice = /** @type {HTMLElement} */ (modes.children[1]);
-  const overrides = overrideChoices(["allow_unsettled", "allow_superseded", "allow_after_hook"]);
+  const overrides = overrideChoices(["allow_unsettled", "allow_superseded", "allow_after_hook", "allow_succeeded"]);
   const choice = effectChoices();
   const fields = h("div.fields", {}, modes, stepField, lists, verdict, overrides.element);
   const chosen = () => readForm(/** @type {HTMLFormElement} */ (fields.closest("form")), ["reason"]);

@@ -35,6 +35,7 @@ static const struct db_param start_params[] = {
     START(handler),
     START(run_id),
     START(input),
+    START(input_digest),
     START(priority),
     START(not_before),
     START(deadline),

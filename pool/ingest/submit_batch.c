@@ -237,6 +237,7 @@ struct fence_submit_item submit_item(const struct task_record *r)
     item.allow_unsettled = m->allow_unsettled;
     item.dedup = span_eq_text(m->dedup, "task_id");
     item.default_dedup = message_dedups_by_default(m);
+    item.must_be_new = message_needs_new_task(m);
     item.input_digest = m->input_digest;
     item.kafka_record.text = m->kafka_record;
     item.labels.text = m->labels;

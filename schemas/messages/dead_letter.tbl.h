@@ -8,7 +8,7 @@ DEAD_LETTER(MISSING, "missing", "tasks, intents, completions",
 DEAD_LETTER(RUN_MISMATCH, "run_mismatch", "tasks", "the named run is not the task's run")
 DEAD_LETTER(REQUEST_CONFLICT, "request_conflict", "tasks",
             "its request_id or signal_id was already used with different content, or its task_id "
-            "with another input")
+            "by a submission that it does not repeat")
 DEAD_LETTER(TASK_ACTIVE, "task_active", "sources",
             "the event would start a task whose previous run has not ended")
 DEAD_LETTER(TOO_OLD, "too_old", "tasks", "the record is older than the retention period of request keys")

@@ -331,7 +331,7 @@ void message_complete(const struct raw_record *record, const struct json_value *
     }
     if (IN_STARTS & (1u << m->type) && m->labels.p == NULL)
         m->labels = SPAN_LIT("{}");
-    if (m->type == MESSAGE_SUBMIT)
+    if (IN_STARTS & (1u << m->type))
         m->input_digest = input_digest(m->input_value, arena);
     make_request_key(record, arena, m);
     read_trace(record, cloud_event, arena, m);
@@ -435,4 +435,10 @@ bool message_is_answered(enum message_type type)
 bool message_dedups_by_default(const struct message *m)
 {
     return m->type == MESSAGE_SUBMIT && span_is_null(m->dedup) && !m->own_key && !m->has_on_active;
+}
+
+bool message_needs_new_task(const struct message *m)
+{
+    return m->type == MESSAGE_SUBMIT && span_is_null(m->dedup) &&
+           m->on_active == ON_ACTIVE_REJECT && (m->own_key || m->has_on_active);
 }

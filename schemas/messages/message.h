@@ -122,7 +122,7 @@ struct message {
     bool allow_unsettled, allow_superseded, allow_after_hook;
 
     /* retry */
-    bool fresh, resume;
+    bool fresh, resume, allow_succeeded;
     struct span reuse_signals, leave_signals; /* JSON arrays of names; the null span: none */
 
     /* cancel and retry */
@@ -183,6 +183,10 @@ MUST_CHECK bool message_identify(const struct raw_record *record,
 
 /* Whether it is a submission that has none of dedup, request_id and on_active. */
 bool message_dedups_by_default(const struct message *m);
+
+/* Whether it is a submission with a request_id or on_active "reject", but without dedup. Its
+ * sender may mean a used task ID as a resend or as a new run, so that is a conflict. */
+bool message_needs_new_task(const struct message *m);
 
 /* Whether the sender of such a record may wait for an event with its headers. */
 bool message_is_answered(enum message_type type);

@@ -15,6 +15,7 @@ enum { NAMES_MAX = 100 };
  * which makes the request's key of them. */
 const struct field message_fields[] = {
     {"allow_after_hook", FIELD_FLAG, IN_RETRY, 0, false, AT(allow_after_hook), 0, 0, 0},
+    {"allow_succeeded", FIELD_FLAG, IN_RETRY, 0, false, AT(allow_succeeded), 0, 0, 0},
     {"allow_superseded", FIELD_FLAG, IN_RETRY, 0, false, AT(allow_superseded), 0, 0, 0},
     {"allow_unsettled", FIELD_BOOL, IN_SUBMIT | IN_RETRY, 0, false, AT(allow_unsettled), 0, 0, 0},
     {"by", FIELD_TEXT, IN_ALL, 0, true, AT(by), 0, 1, MESSAGE_MAX_BY},

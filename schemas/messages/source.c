@@ -211,6 +211,9 @@ static struct source_request *make_request(const struct config_topic_source *sou
                              json_bool(json_get(e.metadata, "unconverted"));
     if (source->first_only)
         r->message.input_digest = SPAN_NULL;
+    /* Each dedup_key runs the task ID again. Stored digests lack this field. */
+    if (r->accepted && message_needs_new_task(&r->message))
+        r->message.dedup = SPAN_LIT("none");
     if (r->accepted && r->fan_out && !r->message.own_key)
         r->message.request_key =
             span_of(arena_printf(e.arena, "%s#%s", r->message.request_key.p, r->source));

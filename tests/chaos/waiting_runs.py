@@ -14,10 +14,6 @@ PAYMENTS = """
     select r.task_id, o.external_key, o.compensates is not null
     from holdfast.tool_operations o join holdfast.agent_runs r using (run_id) where r.handler = 'invoice'"""
 SKIPPED = "select task_id from holdfast.agent_runs where handler = 'invoice' and ended_by = 'skip'"
-# An invoice can succeed between the operator's listing and its retry --from, which then starts another run.
-RETRIED_SUCCESSES = """
-    select r.task_id from holdfast.agent_runs r join holdfast.agent_runs earlier on earlier.run_id = r.prev_run_id
-    where r.handler = 'invoice' and earlier.status = 'succeeded'"""
 SEEN = {
     f"waiting run of {handler} ended by {how}": f"""
         select count(*) from holdfast.agent_runs where handler = '{handler}' and ended_by = '{how}'"""
@@ -86,9 +82,8 @@ class Operator(bulk.Operator):
                 self._command("retry", task, "--split")
 
 
-def violations(submissions, events, payments, skipped, retried_successes=()):
-    """`payments` has (task, executions at the remote, whether it is a refund) for each operation of an invoice.
-    `retried_successes` names a task once for each of its succeeded runs that was retried."""
+def violations(submissions, events, payments, skipped):
+    """`payments` has (task, executions at the remote, whether it is a refund) for each operation of an invoice."""
     ends, paid = collections.defaultdict(list), collections.Counter()
     for event in events:
         if event["type"] in ENDS:
@@ -100,7 +95,7 @@ def violations(submissions, events, payments, skipped, retried_successes=()):
     for task, n in submissions:
         expected = ("run.failed", None) if n is None or task in skipped else ("run.succeeded", n)
         found = [(end["type"], end.get("output", {}).get("n")) for end in ends[task]]
-        if found != [("run.succeeded", n)] * retried_successes.count(task) + [expected]:
+        if found != [expected]:
             yield "a task that may have waited got wrong results", f"{task} {found}"
         # A fault can make an invoice wait, and be skipped, before it has paid.
         if task.startswith("invoice-") and paid[task] not in ((0, 1) if task in skipped else (1,)):
@@ -112,7 +107,6 @@ async def judge(world, events, wrong):
     submissions = [s for s in world.load.waiting.sent if s.task in arrived]
     payments = [(task, world.effects[key], is_refund) for task, key, is_refund in await world.sql(PAYMENTS)]
     skipped = {task for (task,) in await world.sql(SKIPPED)}
-    retried_successes = [task for (task,) in await world.sql(RETRIED_SUCCESSES)]
-    for violation in violations(submissions, events, payments, skipped, retried_successes):
+    for violation in violations(submissions, events, payments, skipped):
         wrong(*violation)
     world.say(f"repairs of waiting runs: {len(submissions)} submissions")

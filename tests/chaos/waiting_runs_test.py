@@ -26,12 +26,3 @@ def test_results_and_payments(task, n, ends, payments, skipped, problem):
     events = [end | {"task_id": task} for end in ends]
     found = violations([Submission(task, n)], events, [(task, *p) for p in payments], {task} if skipped else set())
     assert [problem is not None and problem in what for what, _ in found] == ([True] if problem else [])
-
-
-@pytest.mark.parametrize("results", [1, 2, 3])
-@pytest.mark.parametrize("retries", [0, 1])
-def test_only_the_retry_of_a_success_adds_a_result(results, retries):
-    task = "invoice-1"
-    events = [SUCCESS | {"task_id": task}] * results
-    found = list(violations([Submission(task, 1)], events, [(task, *PAID)], set(), [task] * retries))
-    assert len(found) == (results != retries + 1)

@@ -40,14 +40,16 @@ SUBMIT_ITEM = {
     "traceparent": ("p_traceparent", "text"), "tracestate": ("p_tracestate", "text"),
     "reason": ("p_reason", "text"), "dedup": ("p_dedup", "boolean")}
 # Passed only when they are used, because some tests submit to the schema of an earlier release.
-TASK_ID_ITEM = {"default_dedup": ("p_default_dedup", "boolean"), "input_digest": ("p_input_digest", "text")}
+TASK_ID_ITEM = {"default_dedup": ("p_default_dedup", "boolean"), "input_digest": ("p_input_digest", "text"),
+                "must_be_new": ("p_must_be_new", "boolean")}
 CANCEL_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "own_key", "digest", "source", "by", "run_id", "reason")} | {
     "record": ("p_record", "jsonb")}
 RETRY_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "own_key", "digest", "source", "by", "run_id",
                                                    "allow_unsettled", "traceparent", "tracestate", "reason")} | {
     "allow_superseded": ("p_allow_superseded", "boolean"), "followed_by": ("p_followed_by", "uuid"),
     "new_run_id": ("p_new_run_id", "uuid"), "fresh": ("p_fresh", "boolean"), "resume": ("p_resume", "boolean"),
-    "from_step": ("p_from", "text"), "allow_after_hook": ("p_allow_after_hook", "boolean"), "decisions": ("p_decisions", "jsonb")}
+    "from_step": ("p_from", "text"), "allow_after_hook": ("p_allow_after_hook", "boolean"), "decisions": ("p_decisions", "jsonb"),
+    "allow_succeeded": ("p_allow_succeeded", "boolean")}
 CLAIM_ITEM = {"operation_id": ("p_operation_ids", "text"), "owner": ("p_owners", "text"),
               "revision": ("p_revisions", "bigint"), "attempt": ("p_attempts", "integer"), "evidence": ("p_evidence", "jsonb")}
 OPEN_ITEM = CLAIM_ITEM | {"retry_ms": ("p_retry_ms", "bigint")}

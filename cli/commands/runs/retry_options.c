@@ -21,6 +21,7 @@ void put_retry_options(const struct invocation *inv, struct json_builder *b,
                                            {"no-undo", "no_undo"},
                                            {"allow-superseded", "allow_superseded"},
                                            {"allow-after-hook", "allow_after_hook"},
+                                           {"allow-succeeded", "allow_succeeded"},
                                            {"allow-unsettled", "allow_unsettled"}};
     static const char *const lists[] = {"reuse", "undo", "leave"};
     for (size_t i = 0; i < COUNT_OF(flags); i++)

@@ -192,7 +192,7 @@ int command_submit(struct invocation *inv)
                field_integer(reply.value, "sent"), a.cfg->topics.prefix);
     int code = session_finish(inv, reply, NULL);
     (void)fflush(stdout);
-    if (ok && code == EXIT_HOLDS)
-        note_outcomes(&a, s);
+    if (ok && code == EXIT_HOLDS && !note_outcomes(&a, s))
+        return EXIT_HOLDS_NOT;
     return ok ? code : EXIT_CANNOT_RUN;
 }

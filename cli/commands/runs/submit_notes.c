@@ -23,10 +23,10 @@ bool notes_are_wanted(const struct config *cfg)
            config_has(cfg, CONFIG_NEEDS_POSTGRES, &ignored);
 }
 
-void note_outcomes(struct admin *a, const struct submission *s)
+bool note_outcomes(struct admin *a, const struct submission *s)
 {
     int64_t deadline_us = clock_deadline_us(WAIT_SECONDS * CLOCK_SECOND);
-    bool can_extend = session_found_local_stack();
+    bool can_extend = session_found_local_stack(), accepted = true;
     for (size_t i = 0; i < admin_submit_receipts(s); i++) {
         struct admin_reply r = admin_submit_outcome(a, s, i, deadline_us);
         if (r.outcome == OUTCOME_WAITING && can_extend) {
@@ -39,13 +39,16 @@ void note_outcomes(struct admin *a, const struct submission *s)
         const char *detail = field_text(r.value, "detail");
         if (r.outcome == OUTCOME_WAITING) {
             say_error(NULL, "note: the outcome is not known yet; holdfast show will have it");
-            return;
+            break;
         }
-        if (outcome_class(r.outcome) == CLASS_DONE)
+        if (outcome_class(r.outcome) == CLASS_DONE) {
             note_if_duplicate(r.value);
-        else
-            say_error(NULL, "note: the submission of task %s was rejected: %s",
-                      field_text(r.value, "task_id"),
-                      *detail != '\0' ? detail : outcome_sentence(r.outcome));
+            continue;
+        }
+        accepted = false;
+        say_error(NULL, "the submission of task %s was rejected: %s",
+                  field_text(r.value, "task_id"),
+                  *detail != '\0' ? detail : outcome_sentence(r.outcome));
     }
+    return accepted;
 }

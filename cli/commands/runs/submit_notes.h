@@ -10,6 +10,7 @@ void note_if_duplicate(const struct json_value *request);
 // must not become slower, or depend on PostgreSQL.
 bool notes_are_wanted(const struct config *cfg);
 // Waits a few seconds for the outcomes of an ended submission. Prints nothing for a new run.
-void note_outcomes(struct admin *a, const struct submission *s);
+// False: a submission was rejected.
+MUST_CHECK bool note_outcomes(struct admin *a, const struct submission *s);
 
 #endif

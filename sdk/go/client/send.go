@@ -38,6 +38,7 @@ type record struct {
 	Reason           string            `json:"reason,omitempty"`
 	Fresh            bool              `json:"fresh,omitempty"`
 	AllowAfterHook   bool              `json:"allow_after_hook,omitempty"`
+	AllowSucceeded   bool              `json:"allow_succeeded,omitempty"`
 	Traceparent      string            `json:"-"`
 	Ordered          bool              `json:"-"`
 }
@@ -84,10 +85,13 @@ func (c *Client) send(ctx context.Context, r record) error {
 
 // SubmitOpts are the options of a new run. A zero field has holdfast's default.
 type SubmitOpts struct {
-	// TaskID defaults to a new UUID. A second submission with the same ID joins the first, unless it has OnActive.
+	// TaskID defaults to a new UUID. A second submission with the same ID joins the first, unless Dedup is "none".
 	TaskID string
-	// OnActive starts a new run even if the task has had one. If a run is active, "join" shares it, "cancel_previous" cancels it and
-	// "reject" refuses the submission.
+	// Dedup says whether a used task ID is a duplicate ("task_id") or runs again ("none"). With OnActive "reject", it is otherwise
+	// a conflict.
+	Dedup string
+	// OnActive applies while a run of the task is active: "join" shares it, "cancel_previous" cancels it and "reject" refuses the
+	// submission. Without an active run, the first two start a new one.
 	OnActive            string
 	Priority            int // -1000 to 1000, higher first
 	MaxAttempts         int
@@ -104,11 +108,14 @@ type SubmitOpts struct {
 func startRecord[In any](handler string, input In, o SubmitOpts) (record, error) {
 	text, err := jsonvalue.EncodeObject("the input", input)
 	return record{
-		TaskID: o.TaskID, Handler: handler, Input: text, OnActive: o.OnActive, Priority: o.Priority, MaxAttempts: o.MaxAttempts,
+		TaskID: o.TaskID, Handler: handler, Input: text, Dedup: o.Dedup, OnActive: o.OnActive, Priority: o.Priority, MaxAttempts: o.MaxAttempts,
 		NotBefore: o.NotBefore.UTC(), Deadline: o.Deadline.UTC(), ConcurrencyKey: o.ConcurrencyKey,
 		ConcurrencyLimit: o.ConcurrencyLimit, Labels: o.Labels, Traceparent: o.Traceparent,
 	}, cmp.Or(names.Identifier("task", handler), err)
 }
+
+// defaultDedup is indexed by OnActive.
+var defaultDedup = map[string]string{"": "task_id", "cancel_previous": "none", "join": "none"}
 
 // Submit sends a task. For a task that this program does not register, pass [holdfast.TaskNamed].
 func Submit[In, Out any](ctx context.Context, c *Client, task *holdfast.Task[In, Out], input In, opts ...SubmitOpts) (*Submission[Out], error) {
@@ -116,12 +123,10 @@ func Submit[In, Out any](ctx context.Context, c *Client, task *holdfast.Task[In,
 	if err != nil {
 		return nil, err
 	}
-	r.RequestID, r.Dedup = names.UUID(), "task_id"
+	r.RequestID = names.UUID()
 	r.TaskID = cmp.Or(r.TaskID, r.RequestID)
 	r.Ordered = task.Ordered() || only(opts).Ordered
-	if r.OnActive != "" {
-		r.Dedup = "none"
-	}
+	r.Dedup = cmp.Or(r.Dedup, defaultDedup[r.OnActive])
 	return sendAndFollow[Out](ctx, c, r, time.Second)
 }
 
@@ -131,6 +136,8 @@ type RetryOpts struct {
 	Fresh bool
 	// AllowAfterHook confirms that the failure hook undoes no work that the retry reuses.
 	AllowAfterHook bool
+	// AllowSucceeded executes the task again although it has succeeded.
+	AllowSucceeded bool
 }
 
 // Retry continues an ended task from its recorded steps. If holdfast refuses, the result is a [*holdfast.TaskError]
@@ -138,7 +145,10 @@ type RetryOpts struct {
 // For an active task, the result is that of its current run.
 func Retry[Out any](ctx context.Context, c *Client, taskID string, opts ...RetryOpts) (*Submission[Out], error) {
 	o := only(opts)
-	r := record{Type: "retry", TaskID: taskID, RequestID: names.UUID(), Fresh: o.Fresh, AllowAfterHook: o.AllowAfterHook}
+	r := record{
+		Type: "retry", TaskID: taskID, RequestID: names.UUID(),
+		Fresh: o.Fresh, AllowAfterHook: o.AllowAfterHook, AllowSucceeded: o.AllowSucceeded,
+	}
 	return sendAndFollow[Out](ctx, c, r, 0)
 }
 
@@ -147,7 +157,7 @@ func sendAndFollow[Out any](ctx context.Context, c *Client, r record, maxAge tim
 	if err := names.ID("task ID", r.TaskID); err != nil {
 		return nil, err
 	}
-	s := &Submission[Out]{TaskID: r.TaskID, client: c, requestID: r.RequestID, replaces: r.OnActive != "", handler: r.Handler}
+	s := &Submission[Out]{TaskID: r.TaskID, client: c, requestID: r.RequestID, replaces: r.Dedup == "none", handler: r.Handler}
 	if r.Type == "retry" && c.api != nil { // a retry needs only Kafka, so it is also sent if the API fails
 		if run, err := c.api.latest(ctx, r.TaskID); err == nil && run.Status != "pending" && run.Status != "running" {
 			s.retried = run.RunID
@@ -198,11 +208,11 @@ type StartSignal struct {
 }
 
 // SignalOrStart signals the task's active run. If there is none, it atomically starts one with the input and the signal.
-// The options apply to that run, and must not set TaskID or OnActive.
+// The options apply to that run, and must not set TaskID, Dedup or OnActive.
 func SignalOrStart[In, Out any](ctx context.Context, c *Client, signal StartSignal, task *holdfast.Task[In, Out], input In, opts ...SubmitOpts) error {
 	r, err := startRecord(task.Name(), input, only(opts))
-	if r.TaskID != "" || r.OnActive != "" {
-		return fmt.Errorf("the options of SignalOrStart for task %q must not set TaskID or OnActive", signal.TaskID)
+	if r.TaskID != "" || r.Dedup != "" || r.OnActive != "" {
+		return fmt.Errorf("the options of SignalOrStart for task %q must not set TaskID, Dedup or OnActive", signal.TaskID)
 	}
 	r.TaskID = signal.TaskID
 	if err = cmp.Or(err, r.setSignal("signal_or_start", signal.Name, signal.Payload, signal.SignalID)); err != nil {

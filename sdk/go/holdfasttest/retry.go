@@ -30,6 +30,9 @@ func (t *task) RetryFrom(step string) {
 // AllowAfterHook confirms for the next retry that the failure hook undoes no work that it reuses.
 func (t *task) AllowAfterHook() { t.afterHook = true }
 
+// AllowSucceeded lets the next retry execute the task again although it has succeeded.
+func (t *task) AllowSucceeded() { t.afterSuccess = true }
+
 func (t *task) retry(steps []string) {
 	if t.applied {
 		panic("holdfasttest: the entity has already applied this event; to apply it twice, start it again")
@@ -37,12 +40,15 @@ func (t *task) retry(steps []string) {
 	if !t.canRetry() {
 		panic("holdfasttest: only a run that has ended without unknown outcomes or unfinished undos can be retried")
 	}
+	if t.status == "succeeded" && !t.afterSuccess {
+		panic("holdfasttest: the task has succeeded; to execute it again, call AllowSucceeded")
+	}
 	for _, member := range t.family() {
 		if member.hook != nil && member.hook.mayUndo() && !t.afterHook && slices.ContainsFunc(member.journal, hasAction) {
 			panic("holdfasttest: the failure hook may undo work that this retry would reuse; call AllowAfterHook")
 		}
 	}
-	t.afterHook = false
+	t.afterHook, t.afterSuccess = false, false
 	t.restart(steps)
 	t.runner.settle()
 }

@@ -58,7 +58,7 @@ type task struct {
 	runID, status                        string
 	began                                int // a sequence number
 	hook, hookOf                         *task
-	afterHook                            bool
+	afterHook, afterSuccess              bool
 	diverged                             bool
 	rolledBack                           bool
 	hasSucceeded                         bool // and has not been rolled back since

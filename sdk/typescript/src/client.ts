@@ -32,6 +32,7 @@ import { type SentRequest, Wait } from "./client/wait.js";
 import { inTest } from "./worker/host.js";
 
 const MAX_RECORD_BYTES = 900_000;
+const DEFAULT_DEDUP = { reject: undefined, cancel_previous: "none", join: "none" };
 const ORDERING_OPTIONS = ["ordered", "debounce_ms", "stop_on_failure", "entity"];
 const STATUS_GRACE_MS = 2000;
 const STACK_FILE = ".holdfast/stack.json";
@@ -67,13 +68,15 @@ export interface SubmitOptions {
   concurrencyLimit?: number;
   /** Sends the handler's tasks through one partition. The default for a Task that is ordered or debounced. */
   ordered?: boolean;
-  /** Starts a new run even if the task has had one. If a run is active, it is cancelled or joined, or the submission is rejected. */
+  /** What happens while a run of the task is active. Without one, "cancel_previous" and "join" start a new run. */
   onActive?: "reject" | "cancel_previous" | "join";
+  /** Whether a used task ID is a duplicate, or runs again. With `onActive: "reject"`, it is otherwise a conflict. */
+  dedup?: "task_id" | "none";
   labels?: Record<string, string>;
   traceparent?: string;
 }
 
-export interface StartOptions<In> extends Omit<SubmitOptions, "taskId" | "onActive"> {
+export interface StartOptions<In> extends Omit<SubmitOptions, "taskId" | "onActive" | "dedup"> {
   task: Task<In> | string;
   input?: NoInfer<In>;
   /** Makes the request safe to resend. */
@@ -167,7 +170,7 @@ export class Client {
     return this.close();
   }
 
-  /** Submits a task. A second submission with the same `taskId` joins the first, unless it has `onActive`. */
+  /** Submits a task. A second submission with the same `taskId` joins the first, unless it has `dedup: "none"`. */
   submit<In, Out, Preserve extends boolean = boolean>(
     task: Task<In, Out, Preserve> & Known<Out>,
     input?: NoInfer<In>,
@@ -175,11 +178,11 @@ export class Client {
   ): Promise<Submission<Json<Out, Preserve>>>;
   submit<In, Out>(task: Task<In, Out> | string, input?: NoInfer<In>, options?: SubmitOptions): Promise<Submission<Out>>;
   async submit(task: Task | string, input?: unknown, options: SubmitOptions = {}): Promise<Submission<unknown>> {
-    const { taskId = newId(), ...fields } = options;
+    const { taskId = newId(), dedup, ...fields } = options;
     return this.send(taskId, {
       handler: nameOf(task),
       input: plainInput(task, input, this.preserveTypes),
-      dedup: options.onActive ? "none" : "task_id",
+      dedup: dedup ?? (options.onActive ? DEFAULT_DEDUP[options.onActive] : "task_id"),
       ...snakeCase(fields),
       ordered: options.ordered ?? (typeof task !== "string" && ORDERING_OPTIONS.some((option) => task.options?.[option])),
     });
@@ -356,9 +359,11 @@ export class Client {
   /**
    * Continues an ended task from its recorded steps. With `fresh`, repeats every step and effect.
    * `allowAfterHook` confirms that the failure hook undoes no work that the retry reuses.
+   * A task that has succeeded is retried only with `allowSucceeded`.
    */
-  retry<Out = unknown>(taskId: string, { fresh = false, allowAfterHook = false } = {}): Promise<Submission<Out>> {
-    return this.send(taskId, { type: "retry", fresh, allow_after_hook: allowAfterHook || undefined });
+  retry<Out = unknown>(taskId: string, { fresh = false, allowAfterHook = false, allowSucceeded = false } = {}): Promise<Submission<Out>> {
+    const overrides = { allow_after_hook: allowAfterHook || undefined, allow_succeeded: allowSucceeded || undefined };
+    return this.send(taskId, { type: "retry", fresh, ...overrides });
   }
 
   /**

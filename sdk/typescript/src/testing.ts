@@ -371,12 +371,15 @@ export class TestRun<Out = unknown> {
    * Continues from the recorded steps. `fromStep` and later work are executed again.
    * Throws NotModelled if that goes back to before a consumed signal, for which `holdfast retry` needs a decision.
    */
-  async retry({ fromStep, allowAfterHook }: { fromStep?: string; allowAfterHook?: boolean } = {}): Promise<void> {
+  async retry(options: { fromStep?: string; allowAfterHook?: boolean; allowSucceeded?: boolean } = {}): Promise<void> {
+    const { fromStep, allowAfterHook, allowSucceeded } = options;
     if (this.applied) throw new RangeError("the entity has already applied this event; to apply it twice, start it again");
     if (!this.canRetry())
       throw new RangeError("only a run that has ended without unknown outcomes or unfinished undos can be retried");
     if (fromStep !== undefined && !recordedNames(this.journal).has(fromStep))
       throw new RangeError(`the run has recorded no step "${fromStep}"`);
+    if (this.status === "succeeded" && !allowSucceeded)
+      throw new RangeError("the task has succeeded; to execute it again, pass allowSucceeded");
     if (!allowAfterHook && this.family().some((run) => run.failureHook?.mayUndo() && run.journal.some((row) => row.entries.some((e) => "name" in e))))
       throw new RangeError("the failure hook may undo work that this retry would reuse; pass allowAfterHook");
     this.restart(fromStep === undefined ? [] : [fromStep]);

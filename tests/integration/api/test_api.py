@@ -84,7 +84,8 @@ def test_following_the_advice_of_show_unblocks_a_run(stack):
     shown = stack.cli("show", "approval", "-t", "acme").stdout
     assert waiting["message"] in shown and waiting["advice"] in shown
     for _ in range(2):
-        refused = submit_and_wait(stack, "approval", {}, "-t", "acme", "--request-id", "again", "--json", code=1)
+        again = ("--request-id", "again", "--dedup", "none")
+        refused = submit_and_wait(stack, "approval", {}, "-t", "acme", *again, "--json", code=1)
         assert json.loads(refused.stdout)["outcome"] == "task_active"
     stack.cli(*waiting["advice"].split("holdfast ")[1].split())
     stack.cli("wait", "approval", "-t", "acme")

@@ -73,9 +73,14 @@ def runs(site, task):
         ({"priority": 3, "labels": {"a": "b"}}, "duplicate"),
         ({"input": {"cents": 900}}, "request_conflict"),
         ({"input": {"cents": 900}, "dedup": "task_id", "request_id": "explicit"}, "request_conflict"),
-        ({"request_id": "again"}, "created"),
-        ({"on_active": "reject"}, "created"),
+        ({"not_before": LATER}, "request_conflict"),
+        ({"request_id": "again"}, "request_conflict"),
+        ({"on_active": "reject"}, "request_conflict"),
+        ({"request_id": "resent", "dedup": "task_id"}, "duplicate"),
+        ({"request_id": "wanted", "on_active": "reject", "dedup": "none"}, "created"),
         ({"dedup": "none"}, "created"),
+        ({"on_active": "join"}, "created"),
+        ({"on_active": "cancel_previous"}, "created"),
     ],
 )
 def test_a_second_record(site, prefix, fields, outcome):
@@ -143,6 +148,44 @@ def test_replaying_a_conflict_takes_a_decision(site):
 
 
 @pytest.mark.parametrize("topic", ["tasks", "orders"])
+@pytest.mark.parametrize("first", ["--task", "--run-again", "--record"])
+def test_a_dead_letter_is_applied_once_whatever_the_options(site, topic, first):
+    task = f"once-{topic}{first}"
+
+    def record(task_id, cents):
+        event = {"id": task_id, "cents": cents}
+        return event if topic == "orders" else {"task_id": task_id, "handler": "job", "input": event}
+
+    def replay(*options, corrected=None):
+        return site.cli("dlq", "replay", letter, *options, "-r", "test", stdin=json.dumps(corrected))
+
+    send(site, topic, record(task, 1), record(task, 2))
+    [(letter, _)] = letters(site, task)
+    site.await_run(task, "succeeded")
+    became = task if first == "--run-again" else f"{task}-b"
+    options = {"--task": ["--task", became], "--run-again": ["--run-again"], "--record": ["--record", "-"]}
+    replay(*options[first], corrected=record(became, 2))
+    site.await_run(became, "succeeded")
+    elsewhere = record(f"{task}-d", 2) | {"tenant_id": "other"}
+    for options in [], ["--run-again"], ["--task", f"{task}-c"], ["--record", "-"]:
+        assert f"already applied; task {became};" in replay(*options, corrected=elsewhere)
+    assert site.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id ^@ %s", task) == 2
+    assert json.loads(site.cli("dlq", "show", letter, "--json"))["replayed_as"] == became
+    assert f"(replayed as task {became})" in site.cli("dlq", "list", "--search", task)
+
+
+def test_replays_with_different_options_share_their_request_id(site):
+    """So only one takes effect, even if both are sent before a pod has read either."""
+    send(site, "tasks", *({"task_id": "raced", "handler": "job", "input": {"n": n}} for n in (1, 2)))
+    [(letter, _)] = letters(site, "raced")
+    site.await_run("raced", "succeeded")
+    site.cli("dlq", "replay", letter, "--task", "raced-b", "-r", "test")
+    site.db.sql("DELETE FROM @schema@.operator_actions WHERE target ->> 'id' = %s", letter)
+    assert "already applied; task raced-b;" in site.cli("dlq", "replay", letter, "--run-again", "-r", "test")
+    assert runs(site, "raced") == 1
+
+
+@pytest.mark.parametrize("topic", ["tasks", "orders"])
 def test_a_conflict_that_was_sent_twice_runs_again_once(site, topic):
     task = f"again-{topic}"
     events = [{"id": task, "cents": cents} for cents in (1, 2, 2, 3)]
@@ -168,6 +211,22 @@ def test_replays_of_a_record_that_was_sent_twice_run_once(site):
 def test_first_only_drops_later_events(site):
     send(site, "visits", {"id": "visitor", "page": 1}, {"id": "visitor", "page": 2})
     assert outcomes(site, "visit-visitor", 2) == ["created", "duplicate"]
+
+
+def test_each_dedup_key_runs_the_task_again(site):
+    for event in "first", "second":
+        send(site, "payments", {"id": "twice", "event": event})
+        site.await_run("pay-twice", "succeeded")
+    assert outcomes(site, "pay-twice", 2) == ["created", "created"]
+
+
+def test_a_task_that_a_signal_started_has_its_input(site):
+    start = {"task_id": "signalled", "handler": "job", "input": {"n": 1}}
+    send(site, "tasks", start | {"type": "signal_or_start", "name": "go"})
+    site.await_run("signalled", "succeeded")
+    assert site.db.one("SELECT input_digest FROM @schema@.agent_tasks WHERE task_id = 'signalled'")
+    send(site, "tasks", start, start | {"input": {"n": 2}})
+    assert outcomes(site, "signalled", 4)[2:] == ["duplicate", "request_conflict"]
 
 
 def test_an_event_for_an_active_task_is_a_dead_letter(site):

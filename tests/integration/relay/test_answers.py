@@ -252,7 +252,7 @@ def test_a_duplicate_has_the_latest_outcome(client):
 def test_a_duplicate_of_a_rejected_record_repeats_the_rejection(client):
     client.submit("busy", WAIT)
     for _ in range(2):
-        client.submit("busy", WAIT, request_id="r-busy")
+        client.submit("busy", WAIT, request_id="r-busy", dedup="none")
     outcome = client.wait("busy", "submission.duplicate")["submission"]
     assert (outcome["status"], outcome["reason"]) == ("rejected", "task_active")
 

@@ -45,13 +45,16 @@ test("pod: onActive starts a run of its own", async (t) => {
   const first = await client.submit("hold", { n: 1 });
   const { taskId } = first;
   await until(client, taskId, "emitted");
-  await assert.rejects(result(client.submit("echo", {}, { taskId, onActive: "reject" })), /task_active/);
+  await assert.rejects(result(client.submit("echo", {}, { taskId, dedup: "none" })), /task_active/);
   const notBefore = new Date(Date.now() + 1000); // the old run's end is the task's last event until then
   assert.deepEqual(await result(client.submit("echo", { n: 2 }, { taskId, onActive: "cancel_previous", notBefore })), {
     n: 2,
   });
-  assert.deepEqual(await result(client.submit("echo", { n: 3 }, { taskId, onActive: "reject" })), { n: 3 });
+  await assert.rejects(result(client.submit("echo", { n: 2 }, { taskId, onActive: "reject" })), /request_conflict/);
+  assert.deepEqual(await result(client.submit("echo", { n: 3 }, { taskId, dedup: "none" })), { n: 3 });
   assert.deepEqual(await result(client.submit("echo", { n: 4 }, { taskId, onActive: "join" })), { n: 4 });
+  await assert.rejects(result(client.retry(taskId)), /not_allowed/);
+  assert.deepEqual(await result(client.retry(taskId, { allowSucceeded: true })), { n: 4 });
 });
 
 test("pod: MessagePack results keep their values", async (t) => {

@@ -73,7 +73,9 @@ def test_the_python_client_on_a_pod(cluster, monkeypatch):
         with contextlib.closing(client.events(task_id="t")) as stream:
             next(event for event in stream if event.type == "holding")
         with pytest.raises(holdfast.TaskFailed, match="task_active"):
-            client.submit("echo", task_id="t", on_active="reject").result(PATIENCE)
+            client.submit("echo", task_id="t", dedup="none").result(PATIENCE)
+        with pytest.raises(holdfast.TaskFailed, match="request_conflict"):
+            client.submit("hold", {"n": 1}, task_id="t", on_active="reject").result(PATIENCE)
         later = datetime.now(UTC) + timedelta(seconds=1)  # the old run's end is the task's last event until then
         second = client.submit("hold", {"n": 2}, task_id="t", on_active="cancel_previous", not_before=later)
         with pytest.raises(holdfast.TaskFailed, match="cancelled"):

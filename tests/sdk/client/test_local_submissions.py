@@ -54,8 +54,9 @@ def produce(*tasks):
 def test_duplicates_are_reported_and_a_stop_loses_nothing(start, holdfast):
     def notes(*words, **options):
         """A slow machine may not know the outcome in time."""
-        errors = holdfast("submit", *words, **options).stderr
-        return "not known yet" not in errors and errors
+        done = holdfast("submit", *words, code=None, **options)
+        assert done.returncode == int("was rejected" in done.stderr), done
+        return "not known yet" not in done.stderr and done.stderr
 
     one = ("--task=t", "--handler=job", "--dedup=task_id")
     with start() as stack:
@@ -71,7 +72,7 @@ def test_duplicates_are_reported_and_a_stop_loses_nothing(start, holdfast):
 
         produce("raw", "raw")
         await_output(stack, "task raw: a record was dropped as a duplicate")
-        assert "normal with on_active" in stack.log.read_text()
+        assert "normal if a client reuses a task ID" in stack.log.read_text()
         with psycopg.connect(facts()["database_url"], autocommit=True) as db:
             notices = []
             db.add_notice_handler(lambda notice: notices.append(notice.message_primary))

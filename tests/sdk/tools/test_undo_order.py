@@ -48,7 +48,7 @@ def test_a_fallback_follows_the_undos_of_the_failed_child(shop):
 def test_a_resubmitted_order_keeps_its_stock(shop):
     begin(shop, "again", "reserve", "hold-release")
     await_task(shop, "again", "r.status = 'failed'")
-    shop.client.submit("reserve", {"fine": True}, task_id="again", on_active="reject")
+    shop.client.submit("reserve", {"fine": True}, task_id="again", dedup="none")
     await_task(shop, "again", "r.status <> 'failed'")
     unblock(shop, "again", "release")
     await_task(shop, "again", "r.status = 'succeeded'")

@@ -106,7 +106,8 @@ def test_the_input_is_that_of_the_submission_whose_result_a_duplicate_gets(db):
     outcomes = [db.submit(task="t1", dedup=True, input_digest=sent)[0].outcome for sent in (first, second)]
     assert outcomes == ["request_conflict", "duplicate"]
     assert db.submit(task="t1", input_digest=None)[0].outcome == "created"
-    assert db.submit(task="t1", dedup=True, input_digest=first)[0].outcome == "duplicate"
+    resent = [db.submit(task="t1", dedup=True, input_digest=sent)[0].outcome for sent in (second, digest(db, "{}"))]
+    assert resent == ["request_conflict", "duplicate"]  # compared with the stored input
 
 
 def test_only_records_from_before_the_migration_run_an_id_again(db):

@@ -22,6 +22,7 @@ BEGIN
         WHEN 'consumed_signal' THEN 'it has consumed a signal'
         WHEN 'continued' THEN 'it has continued as new'
         -- A refused retry.
+        WHEN 'already_succeeded' THEN 'the task has succeeded; to execute it again, retry with --allow-succeeded'
         WHEN 'batch_without_effects' THEN 'this batch had no effects; retry its tasks, which then join new batches'
         WHEN 'rolling_back' THEN 'a rollback is in progress; retry when it has ended'
         WHEN 'checkpoint_undone' THEN 'the checkpoint describes work that was undone; retry without resume'

@@ -111,7 +111,7 @@ BEGIN
         v_batch := @schema@.derived_run_id(v_batch, f.run_id::text);
         SELECT r.outcome, r.warning INTO x FROM @iface@.retry(ARRAY[f.tenant_id], ARRAY[v_task], ARRAY['b:' || v_batch], '{false}', '{batch}', '{batch}',
             ARRAY['run ' || f.run_id], '{NULL}', ARRAY[v_batch], '{false}', '{false}', '{NULL}', '{NULL}', '{NULL}',
-            p_allow_after_hook => '{true}', -- the member's retry was checked
+            p_allow_after_hook => '{true}', p_allow_succeeded => '{true}', -- the member's retry was checked
             p_allow_superseded => ARRAY[@schema@.allows_superseded(f.run_id)], p_followed_by => ARRAY[@schema@.followed_by(f.run_id)]) r;
         IF x.outcome <> 'created' THEN
             RETURN @schema@.finish_unexecuted(ARRAY[f.run_id], '{batch_failed}', ARRAY[jsonb_build_object('reason', 'batch_not_retried',

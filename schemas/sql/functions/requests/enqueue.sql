@@ -24,7 +24,7 @@ END $$;
 -- enqueue: submits a task in the caller's transaction and returns its run ID.                         interface; operator
 -- Applications call it through the submitter role (grants.sql).
 -- A task_id that already has a run gets no new one; its last run is returned, with a notice. Without task_id, one is generated.
--- Errors: 22023 for an invalid field, or a task_id that was submitted with another input or handler;
+-- Errors: 22023 for an invalid field, or a task_id that was submitted with another input, start time or handler;
 --         25001; 55P03 if another open transaction holds the same task_id for 5 s.
 -- Locks: the task, until the caller's transaction ends.
 CREATE OR REPLACE FUNCTION @iface@.enqueue(handler text, input jsonb DEFAULT '{}', task_id text DEFAULT NULL,

@@ -12,6 +12,7 @@
 --   p_allow_superseded   although a later run of its ordered or debounced key has executed; otherwise that is not_allowed
 --   p_followed_by        a later run of that key that the caller is going to retry too, like those between; see why_superseded()
 --   p_allow_after_hook   although a failure hook may have undone work; otherwise that is not_allowed. See hook_refusal()
+--   p_allow_succeeded    although the run has succeeded; otherwise that is not_allowed
 --   p_decisions          about effects and signals after the cut; see decide_effects() and mailbox/reuse.sql
 --   p_reuse_signals, p_leave_signals   arrays of names: the same decisions about signals, for a record
 --   p_kept               the signals that the journals keep; see signals_after_cut() and retry_journals()
@@ -38,7 +39,8 @@ CREATE OR REPLACE FUNCTION @iface@.retry(
     p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL,
     p_from text[] DEFAULT NULL, p_allow_superseded boolean[] DEFAULT NULL, p_followed_by uuid[] DEFAULT NULL,
     p_allow_after_hook boolean[] DEFAULT NULL, p_decisions jsonb[] DEFAULT NULL, p_reply jsonb[] DEFAULT NULL,
-    p_reuse_signals jsonb[] DEFAULT NULL, p_leave_signals jsonb[] DEFAULT NULL, p_kept jsonb[] DEFAULT NULL)
+    p_reuse_signals jsonb[] DEFAULT NULL, p_leave_signals jsonb[] DEFAULT NULL, p_kept jsonb[] DEFAULT NULL,
+    p_allow_succeeded boolean[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -132,6 +134,8 @@ BEGIN
                        @schema@.retry_refusal(r, jsonb_build_object('fresh', p_fresh[g.n], 'resume', p_resume[g.n], 'from', p_from[g.n],
                            'allow_unsettled', p_allow_unsettled[g.n], 'allow_superseded', p_allow_superseded[g.n],
                            'allow_after_hook', p_allow_after_hook[g.n], 'followed_by', p_followed_by[g.n],
+                           'allow_succeeded', p_allow_succeeded[g.n] OR @schema@.record_too_old(
+                               p_source[g.n], (SELECT c.once_since FROM @schema@.control c)),
                            'decisions', p_decisions[g.n], 'kept', p_kept[g.n],
                            'signals', coalesce(p_reuse_signals[g.n], '[]') || coalesce(p_leave_signals[g.n], '[]'),
                            'is_record', p_source[g.n] ~ '/[0-9]+/[0-9]+/[0-9]+$')) AS refusal,
@@ -261,6 +265,9 @@ BEGIN
     v_why := coalesce(CASE WHEN r.task_id ^@ 'child:' THEN @schema@.sender_refusal(r.run_id) END, v_why);
     IF v_why IS NOT NULL THEN
         RETURN @schema@.explain_refusal(v_why);
+    END IF;
+    IF r.status = 'succeeded' AND NOT p_options @> '{"allow_succeeded": true}' THEN
+        RETURN @schema@.explain_refusal(@schema@.reason('already_succeeded'));
     END IF;
     v_why := CASE WHEN NOT p_options @> '{"allow_superseded": true}' AND NOT v_open -- an open run still holds its key
                   THEN @schema@.superseded_refusal(r.run_id, v_fresh OR p_options ->> 'from' IS NOT NULL, (p_options ->> 'followed_by')::uuid) END;

@@ -4,7 +4,7 @@
 --   p_tenant … p_payload, p_signal_record   as in signal
 --   p_handler … p_concurrency_limit   as in submit; kept with the signal, which starts a run later if it is left waiting
 --   p_is_input                  the input is the payload; NULL: if the two are equal
---   p_task_wait_ms, p_kafka_record, p_reply   as in submit
+--   p_task_wait_ms, p_kafka_record, p_reply, p_input_digest   as in submit
 --
 -- Outcomes: created (a run was started and signalled); otherwise those of signal, except waiting.
 -- No run is started after a failed link of continue_as_new. The signal is delivered to the mailbox, and waits for a retry.
@@ -17,7 +17,7 @@ CREATE OR REPLACE FUNCTION @iface@.signal_or_start(
     p_deadline timestamptz[], p_max_attempts integer[], p_labels jsonb[], p_traceparent text[], p_tracestate text[],
     p_concurrency_key text[], p_concurrency_limit integer[], p_task_wait_ms bigint DEFAULT NULL,
     p_is_input boolean[] DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL, p_signal_record jsonb[] DEFAULT NULL,
-    p_reply jsonb[] DEFAULT NULL)
+    p_reply jsonb[] DEFAULT NULL, p_input_digest text[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, woke boolean, epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -90,12 +90,13 @@ BEGIN
                               array_agg(p_labels[n]) AS labels, array_agg(p_traceparent[n]) AS parents, array_agg(p_kafka_record[n]) AS records,
                               array_agg(p_tracestate[n]) AS states, array_agg(p_concurrency_key[n]) AS groups,
                               array_agg(p_concurrency_limit[n]) AS limits, array_agg(false) AS never,
-                              array_agg(NULL::jsonb) AS rejects, array_agg(p_reply[n]) AS replies
+                              array_agg(NULL::jsonb) AS rejects, array_agg(p_reply[n]) AS replies,
+                              array_agg(p_input_digest[n]) AS input_digests
                        FROM unnest(v_new) n) a,
                       @iface@.submit(a.tenants, a.tasks, a.keys, a.never, a.digests, a.sources, a.bys, a.rejects, a.handlers, a.run_ids,
                           a.inputs, a.priorities, a.not_before, a.deadlines, a.attempts, a.never, a.never, a.labels, a.parents, a.states,
                           p_concurrency_key => a.groups, p_concurrency_limit => a.limits, p_kafka_record => a.records,
-                          p_reply => a.replies) r
+                          p_reply => a.replies, p_input_digest => a.input_digests) r
         LOOP
             v_start[v_new[s.item]] := s.outcome;
             v_due[v_new[s.item]] := s.due;

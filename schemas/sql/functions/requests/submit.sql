@@ -12,7 +12,10 @@
 --                      handler, the record is invalid, with the reason handler_mismatch
 --   p_default_dedup    the record has no field that decides this. It counts as p_dedup, unless it is older than
 --                      control.dedup_since
---   p_input_digest     see input_digest(). Such a duplicate is a request_conflict if it differs from the task's
+--   p_input_digest     see input_digest(). Such a duplicate is a request_conflict if its input or start time differs
+--                      from the task's; see resend_conflict()
+--   p_must_be_new      the record has a request_id or on_active "reject", and no dedup. A used task ID is a
+--                      request_conflict, unless the record is older than control.once_since
 --   p_join             like p_dedup, but for any input and only while the task has an active run; detail has "joined"
 --   p_concurrency_key, p_concurrency_limit   the run waits until fewer than that many (default 1) with its key are active
 --   p_owner, p_ttl_ms, p_attempt   workers only: lease a new task's run as it is created, in epoch 1 and revision 1. p_attempt is
@@ -24,7 +27,7 @@
 --
 -- attempt, input: set if p_owner holds the run. A repeated call reports the leases that are still valid and extends none.
 -- Outcomes: created; duplicate (first_outcome, run_id and detail are the first delivery's); request_conflict (the key was
---           used with another content, or the task ID with another input);
+--           used with another content, or the task ID was used);
 --           task_active, unsettled_operations, invalid (detail says what);
 --           too_old (older than request keys are kept: not applied; an event only with a returned header).
 --           A redelivery (same source) emits nothing; another record with a producer's key emits submission.duplicate,
@@ -44,7 +47,8 @@ CREATE OR REPLACE FUNCTION @iface@.submit(
     p_dedup boolean[] DEFAULT NULL, p_concurrency_key text[] DEFAULT NULL, p_concurrency_limit integer[] DEFAULT NULL,
     p_owner text DEFAULT NULL, p_ttl_ms bigint DEFAULT NULL, p_attempt integer[] DEFAULT NULL,
     p_task_wait_ms bigint DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL, p_join boolean[] DEFAULT NULL,
-    p_reply jsonb[] DEFAULT NULL, p_default_dedup boolean[] DEFAULT NULL, p_input_digest text[] DEFAULT NULL)
+    p_reply jsonb[] DEFAULT NULL, p_default_dedup boolean[] DEFAULT NULL, p_input_digest text[] DEFAULT NULL,
+    p_must_be_new boolean[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb,
     attempt integer, input jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -112,8 +116,8 @@ BEGIN
            AND current_setting('transaction_isolation') = 'read committed' AND @schema@.why_closed(c) IS NULL THEN
             input := coalesce(p_input[1], '{}');
             IF @schema@.submit_plain(c, p_tenant[1], p_task[1], v_keys[1], p_digest[1], p_source[1], p_by[1],
-                   p_dedup[1], p_handler[1], p_run_id[1], p_priority[1], p_max_attempts[1], input, p_labels[1],
-                   p_traceparent[1], p_tracestate[1], p_kafka_record[1], p_reply[1], p_owner, p_ttl_ms,
+                   p_dedup[1] OR p_must_be_new[1], p_handler[1], p_run_id[1], p_priority[1], p_max_attempts[1], input,
+                   p_labels[1], p_traceparent[1], p_tracestate[1], p_kafka_record[1], p_reply[1], p_owner, p_ttl_ms,
                    p_task_wait_ms, p_input_digest[1]) THEN
                 RETURN QUERY SELECT 1, 'created', NULL, p_run_id[1], false, 1::bigint, NULL::jsonb, 1, submit.input;
                 RETURN;
@@ -158,14 +162,15 @@ BEGIN
     END LOOP;
 
     tasks := @schema@.lock_submitted_tasks(p_tenant, p_task, p_run_id, v_bad, p_cancel_previous, p_task_wait_ms,
-                                           p_input_digest);
+                                           p_input_digest, p_not_before, p_source);
 
     -- Decide. A recent record for a new task under a new key is created without further questions.
     v_oldest := clock_timestamp() - c.request_keep_ms * interval '1 millisecond';
     v_unusual := ARRAY(
         SELECT n FROM unnest(v_new) n
         WHERE tasks.o_made[n] IS NULL OR p_reason[n] IS NOT NULL OR @schema@.record_too_old(p_source[n], v_oldest)
-           OR (p_dedup[n] IS TRUE AND (SELECT true FROM @schema@.purged_runs p WHERE p.task = @schema@.task_key(p_tenant[n], p_task[n]) LIMIT 1))
+           OR ((p_dedup[n] OR p_must_be_new[n]) IS TRUE
+               AND (SELECT true FROM @schema@.purged_runs p WHERE p.task = @schema@.task_key(p_tenant[n], p_task[n]) LIMIT 1))
            OR (SELECT true FROM @schema@.requests q WHERE q.tenant_id = p_tenant[n] AND q.request_key = v_keys[n]));
     v_plain := cardinality(v_unusual) = 0 AND NOT tasks.o_controls AND (num_nonnulls(VARIADIC p_concurrency_key) > 0) IS NOT TRUE;
     IF c.lost_before IS NOT NULL THEN
@@ -180,7 +185,7 @@ BEGIN
                  CASE WHEN v_bad[i] IS NOT NULL
                       THEN coalesce(p_reject[i], jsonb_build_object('reason', 'invalid', 'detail', v_bad[i])) END,
                  @schema@.stored_digest(p_input_digest[i]));
-        d := @schema@.decide_submission(s, v_oldest, p_join[i]);
+        d := @schema@.decide_submission(s, v_oldest, p_join[i], p_not_before[i], p_must_be_new[i], c.once_since);
         IF d.o_outcome = 'too_old' AND p_reply[i] ? 'headers' THEN
             d.o_key := @schema@.position_key(s.tenant_id, s.source);
         END IF;
@@ -198,9 +203,11 @@ BEGIN
         END IF;
         IF d.o_outcome = 'created' THEN
             v_cancel := CASE WHEN d.o_detail ? 'cancelled_run_id' THEN v_cancel || i ELSE v_cancel END;
-            UPDATE @schema@.agent_tasks k SET input_digest = s.input_digest
+            UPDATE @schema@.agent_tasks k
+            SET input_digest = s.input_digest, not_before = p_not_before[i],
+                delay_ms = @schema@.start_delay_ms(p_not_before[i], s.source)
             WHERE k.tenant_id = s.tenant_id AND k.task_id = s.task_id
-              AND k.input_digest IS DISTINCT FROM s.input_digest;
+              AND (k.input_digest IS DISTINCT FROM s.input_digest OR num_nonnulls(k.not_before, p_not_before[i]) > 0);
             CONTINUE;
         END IF;
         v_new := array_remove(v_new, i);

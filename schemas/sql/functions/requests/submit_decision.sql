@@ -3,6 +3,7 @@
 -- decide_submission: returns the columns of submit(). s.key is NULL for a record that cannot be stored.
 -- o_key: the request key to store the outcome under; NULL if the record needs neither a row nor an event.
 CREATE OR REPLACE FUNCTION @schema@.decide_submission(s @schema@.submission, p_oldest timestamptz, p_join boolean,
+    p_not_before timestamptz, p_must_be_new boolean, p_once_since timestamptz,
     OUT o_outcome text, OUT o_first text, OUT o_run_id uuid, OUT o_detail jsonb, OUT o_key text)
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -49,13 +50,17 @@ BEGIN
     SELECT r.run_id, CASE WHEN r.status IN ('pending', 'running') AND r.tenant_id = s.tenant_id AND r.task_id = s.task_id THEN r.run_id END
     INTO v_last, v_active FROM @schema@.agent_runs r
     WHERE r.run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = s.tenant_id AND k.task_id = s.task_id);
-    v_last := CASE WHEN p_join THEN v_active WHEN s.dedup THEN coalesce(v_last, @schema@.remembered_run(s.tenant_id, s.task_id)) END;
+    p_must_be_new := p_must_be_new AND NOT @schema@.record_too_old(s.source, p_once_since);
+    v_last := CASE WHEN p_join THEN v_active
+                   WHEN s.dedup OR p_must_be_new
+                       THEN coalesce(v_last, @schema@.remembered_run(s.tenant_id, s.task_id)) END;
     v_doubt := CASE WHEN s.cancel_previous AND v_active IS NOT NULL THEN @schema@.in_doubt(v_active) END;
     o_detail := coalesce(s.problem, CASE WHEN v_last IS NOT NULL THEN @schema@.handler_mismatch(v_last, s.task_id, s.handler) END);
     IF o_detail IS NOT NULL THEN
         o_outcome := 'invalid';
     ELSIF v_last IS NOT NULL THEN
-        o_detail := CASE WHEN p_join THEN '{"joined": true}' ELSE @schema@.input_conflict(s, v_last) END;
+        o_detail := CASE WHEN p_join THEN '{"joined": true}'
+                         ELSE @schema@.resend_conflict(s, v_last, p_not_before, p_must_be_new, p_once_since) END;
         o_outcome := coalesce(o_detail ->> 'reason', 'duplicate');
         o_first := 'created';
         o_run_id := v_last;

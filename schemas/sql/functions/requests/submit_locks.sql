@@ -3,7 +3,7 @@
 --   o_made      by item: true if its task is new, otherwise NULL
 --   o_controls  a cancel or signal waits for one of the tasks
 CREATE OR REPLACE FUNCTION @schema@.lock_submitted_tasks(p_tenant text[], p_task text[], p_run_id uuid[], p_bad text[],
-    p_cancel_previous boolean[], p_wait_ms bigint, p_input_digest text[],
+    p_cancel_previous boolean[], p_wait_ms bigint, p_input_digest text[], p_not_before timestamptz[], p_source text[],
     OUT o_made boolean[], OUT o_controls boolean)
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -16,8 +16,10 @@ DECLARE
 BEGIN
     LOOP
         WITH made AS (
-            INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id, input_digest)
-            SELECT p_tenant[n], p_task[n], p_run_id[n], @schema@.stored_digest(p_input_digest[n]) FROM unnest(v_items) n
+            INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id, input_digest, not_before, delay_ms)
+            SELECT p_tenant[n], p_task[n], p_run_id[n], @schema@.stored_digest(p_input_digest[n]), p_not_before[n],
+                   CASE WHEN p_not_before[n] IS NOT NULL THEN @schema@.start_delay_ms(p_not_before[n], p_source[n]) END
+            FROM unnest(v_items) n
             WHERE NOT EXISTS (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant[n] AND k.task_id = p_task[n] OFFSET 0)
             ORDER BY 1, 2 ON CONFLICT DO NOTHING RETURNING active_run_id)
         SELECT coalesce(array_agg(m.active_run_id), '{}') INTO v_made FROM made m;

@@ -5,6 +5,7 @@ DECLARE
     v_runs  uuid[];
     v_tasks tid[]; -- stable, because the rows are locked
     v_handlers jsonb;
+    v_cancelled jsonb;
     t       timestamptz := clock_timestamp();
     g       record;
 BEGIN
@@ -44,13 +45,17 @@ BEGIN
     PERFORM @schema@.release_input_parts(v_runs, @schema@.delete_journals(v_runs));
     DELETE FROM @schema@.run_data x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.worker_leases x WHERE x.run_id = ANY (v_runs);
-    WITH gone AS (DELETE FROM @schema@.agent_runs x WHERE x.run_id = ANY (v_runs) RETURNING x.run_id, x.handler)
-    SELECT jsonb_object_agg(x.run_id, x.handler) INTO v_handlers FROM gone x;
+    WITH gone AS (DELETE FROM @schema@.agent_runs x WHERE x.run_id = ANY (v_runs) RETURNING x.run_id, x.handler, x.status)
+    SELECT jsonb_object_agg(x.run_id, x.handler), jsonb_object_agg(x.run_id, true) FILTER (WHERE x.status = 'cancelled')
+      INTO v_handlers, v_cancelled FROM gone x;
     WITH gone AS (DELETE FROM @schema@.agent_tasks k WHERE k.ctid = ANY (v_tasks)
-                  RETURNING k.active_run_id, @schema@.task_key(k.tenant_id, k.task_id) AS task, k.input_digest)
-    INSERT INTO @schema@.purged_runs (run_id, task, handler, input_digest)
-    SELECT u.run_id, max(u.task), v_handlers ->> u.run_id::text, (array_agg(u.input_digest ORDER BY u.task))[1]
-      FROM (SELECT * FROM gone UNION ALL SELECT unnest(v_runs), NULL, NULL) AS u(run_id, task, input_digest)
+                  RETURNING k.active_run_id, @schema@.task_key(k.tenant_id, k.task_id) AS task, k.input_digest,
+                            k.not_before, k.delay_ms)
+    INSERT INTO @schema@.purged_runs (run_id, task, handler, input_digest, not_before, delay_ms, cancelled)
+    SELECT u.run_id, max(u.task), v_handlers ->> u.run_id::text, (array_agg(u.input_digest ORDER BY u.task))[1],
+           max(u.not_before), max(u.delay_ms), (v_cancelled -> u.run_id::text)::boolean
+      FROM (SELECT * FROM gone UNION ALL SELECT unnest(v_runs), NULL, NULL, NULL, NULL)
+           AS u(run_id, task, input_digest, not_before, delay_ms)
      GROUP BY 1 ORDER BY 1 ON CONFLICT DO NOTHING;
     RETURN cardinality(v_runs);
 END $$;

@@ -49,6 +49,7 @@ _STATUS_GRACE_SECONDS = 2
 _ASYNC_THREADS = 8
 _MAX_RECORD_BYTES = 900_000
 _ORDERING_OPTIONS = ("ordered", "debounce_ms", "stop_on_failure", "entity")
+_DEFAULT_DEDUP = {None: "task_id", "cancel_previous": "none", "join": "none"}  # by on_active
 
 
 class SubmitOptions(TypedDict, total=False):
@@ -62,7 +63,9 @@ class SubmitOptions(TypedDict, total=False):
     ordered: bool
     """Sends the handler's tasks through one partition. The default for a Task that is ordered or debounced."""
     on_active: Literal["reject", "cancel_previous", "join"]
-    """Starts a new run even if the task has had one. If a run is active, it is cancelled or the submission rejected."""
+    """What happens while a run of the task is active. Without one, "cancel_previous" and "join" start a new run."""
+    dedup: Literal["task_id", "none"]
+    """Whether a used task ID is a duplicate, or runs again. With on_active="reject", it is otherwise a conflict."""
     labels: dict[str, str]
     traceparent: str
 
@@ -269,10 +272,11 @@ class Client:
     ) -> Submission[Any]:
         """Submit a task, by default under a new UUID.
 
-        A second submission with the same `task_id` and input joins the first, and one with another input is rejected.
-        With `on_active`, the task ID can run again.
+        A second submission with the same `task_id` and input joins the first, and one with another input or start time
+        is rejected. With `dedup="none"`, the task ID runs again.
         """
-        replaces = bool(options.get("on_active"))
+        dedup = options.pop("dedup", None) or _DEFAULT_DEDUP.get(options.get("on_active"))
+        replaces = dedup == "none"
         request_id = new_id()
         task_id = options.setdefault("task_id", request_id)
         if not isinstance(task_id, str) or not 0 < len(task_id) <= 200 or not task_id.isprintable():
@@ -281,7 +285,7 @@ class Client:
         record = {
             "handler": name,
             "input": plain_input(task, input, self._preserve_types),
-            "dedup": "none" if replaces else "task_id",
+            **without_none(dedup=dedup),
             "request_id": request_id,
             "ordered": not isinstance(task, str) and any(map(task.options.get, _ORDERING_OPTIONS)),
             **options,
@@ -468,15 +472,20 @@ class Client:
         """End the task's active run at once."""
         self._send(without_none(type="cancel", task_id=task_id, reason=reason))
 
-    def retry(self, task_id: str, *, fresh: bool = False, allow_after_hook: bool = False) -> Submission[Any]:
+    def retry(
+        self, task_id: str, *, fresh: bool = False, allow_after_hook: bool = False, allow_succeeded: bool = False
+    ) -> Submission[Any]:
         """Continue an ended task from its recorded steps. With `fresh`, repeat every step and effect.
 
-        `allow_after_hook` confirms that the failure hook undoes no work that the retry reuses.
+        `allow_after_hook` confirms that the failure hook undoes no work that the retry reuses. A task that has
+        succeeded is retried only with `allow_succeeded`.
         """
         retried = self._ended_run(task_id)
         start = self._connection().end_offsets(0, task_id)
         request_id = new_id()
-        options = without_none(fresh=fresh, allow_after_hook=allow_after_hook or None)
+        options = without_none(
+            fresh=fresh, allow_after_hook=allow_after_hook or None, allow_succeeded=allow_succeeded or None
+        )
         self._send({"type": "retry", "task_id": task_id, "request_id": request_id, **options})
         return Submission(task_id, self, start, request_id, _retried=retried)
 
@@ -659,8 +668,11 @@ class AsyncClient:
     async def cancel(self, task_id: str, reason: str | None = None) -> None:
         await self._call(lambda: self._client.cancel(task_id, reason))
 
-    async def retry(self, task_id: str, *, fresh: bool = False, allow_after_hook: bool = False) -> Submission[Any]:
-        return await self._call(lambda: self._client.retry(task_id, fresh=fresh, allow_after_hook=allow_after_hook))
+    async def retry(
+        self, task_id: str, *, fresh: bool = False, allow_after_hook: bool = False, allow_succeeded: bool = False
+    ) -> Submission[Any]:
+        options = {"fresh": fresh, "allow_after_hook": allow_after_hook, "allow_succeeded": allow_succeeded}
+        return await self._call(lambda: self._client.retry(task_id, **options))
 
     async def events(self, *, task_id: str | None = None, group: str | None = None) -> AsyncIterator[Event]:
         polled = self._client._poll_events(task_id, group, 0)

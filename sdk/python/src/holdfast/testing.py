@@ -333,7 +333,9 @@ class Run[Out]:
         failed[-1]._gone = gone
         self._runner._settle()
 
-    def retry(self, *, from_step: str | None = None, allow_after_hook: bool = False) -> None:
+    def retry(
+        self, *, from_step: str | None = None, allow_after_hook: bool = False, allow_succeeded: bool = False
+    ) -> None:
         """Continue from the recorded steps. `from_step` and later work are executed again.
 
         Raises NotModelled if that goes back to before a consumed signal, for which `holdfast retry` needs a decision.
@@ -345,6 +347,8 @@ class Run[Out]:
         recorded = (entry.get("name") for row in self._journal for entry in row["entries"])
         if from_step is not None and from_step not in recorded:
             raise ValueError(f'the run has recorded no step "{from_step}"')
+        if self.status == "succeeded" and not allow_succeeded:
+            raise ValueError("the task has succeeded; to execute it again, pass allow_succeeded")
         hooked = (run for run in self._family() if run.failure_hook and run.failure_hook._may_undo())
         if not allow_after_hook and any("name" in e for run in hooked for row in run._journal for e in row["entries"]):
             raise ValueError("the failure hook may undo work that this retry would reuse; pass allow_after_hook")

@@ -10,7 +10,7 @@ import { plainInput, snakeCase } from "../values/values.js";
 import { errorCodes, select, type SqlClient } from "./adapter.js";
 import { type AnyTransaction, clientOf } from "./libraries.js";
 
-export interface EnqueueOptions extends Omit<SubmitOptions, "onActive"> {
+export interface EnqueueOptions extends Omit<SubmitOptions, "onActive" | "dedup"> {
   tenantId?: string;
   /** The schema of holdfast's functions. Default "holdfast_v1". */
   schema?: string;

@@ -92,9 +92,14 @@ func TestASecondSubmissionJoinsTheFirst(t *testing.T) {
 	equal(t, failure(must(client.Submit(ctx, other, echo, value{N: 2}, opts)).Result(ctx)).Failure.Reason, "request_conflict")
 	equal(t, must(client.Result[value](ctx, other, opts.TaskID)).N, int64(1))
 	opts.OnActive = "reject"
+	equal(t, failure(must(client.Submit(ctx, c, echo, value{N: 1}, opts)).Result(ctx)).Failure.Reason, "request_conflict")
+	opts.Dedup = "none"
 	equal(t, must(must(client.Submit(ctx, c, echo, value{N: 3}, opts)).Result(ctx)).N, int64(3))
-	opts.OnActive = "join"
+	opts.OnActive, opts.Dedup = "join", ""
 	equal(t, must(must(client.Submit(ctx, c, echo, value{N: 4}, opts)).Result(ctx)).N, int64(4))
+	equal(t, failure(must(client.Retry[value](ctx, c, opts.TaskID)).Result(ctx)).Failure.Reason, "not_allowed")
+	again := must(client.Retry[value](ctx, c, opts.TaskID, client.RetryOpts{AllowSucceeded: true}))
+	equal(t, must(again.Result(ctx)).N, int64(4))
 }
 
 func TestAnotherHandlerIsRejected(t *testing.T) {

@@ -3,6 +3,7 @@ package unit;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 import static unit.Tasks.assertContains;
 
 import apps.Shop;
@@ -99,6 +100,15 @@ class ClientTest {
         CLIENT.signal("joined", "answer", "no", "answer-2", null);
         assertEquals("third no", fourth.result(PATIENCE));
         assertEquals("third no", third.result(PATIENCE));
+
+        SubmitOptions rejects = SubmitOptions.DEFAULT.taskId("joined").onActive(SubmitOptions.OnActive.REJECT);
+        Submission<String> conflict = CLIENT.submit(Shop.ASK, new Shop.Key("third"), rejects);
+        String refusal = assertThrows(TaskFailedException.class, () -> conflict.result(PATIENCE))
+                .getMessage();
+        assertTrue(refusal.contains("request_conflict"), refusal);
+        Submission<String> fifth = ask("joined", "fifth", rejects.dedup(SubmitOptions.Dedup.NONE));
+        CLIENT.signal("joined", "answer", "again", "answer-3", null);
+        assertEquals("fifth again", fifth.result(PATIENCE));
     }
 
     @Test

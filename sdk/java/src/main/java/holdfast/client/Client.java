@@ -194,16 +194,18 @@ public final class Client implements AutoCloseable {
         return submit(task, input, SubmitOptions.DEFAULT);
     }
 
-    /** A second submission with the same task ID joins the first, unless it has {@link SubmitOptions#onActive}. */
+    /** A second submission with the same task ID joins the first, unless {@link SubmitOptions#dedup} says so. */
     public <I, O> Submission<O> submit(Task<I, O> task, I input, SubmitOptions options) {
         if (options.options().containsKey("signal_id")) {
             throw new IllegalArgumentException("signalId applies only to signalOrStart");
         }
-        boolean replaces = options.options().containsKey("on_active");
         String requestId = Names.newId();
-        ObjectNode record = start(task, input, options)
-                .put("dedup", replaces ? "none" : "task_id")
-                .put("request_id", requestId);
+        ObjectNode record = start(task, input, options).put("request_id", requestId);
+        String onActive = record.path("on_active").textValue();
+        if (!"reject".equals(onActive)) {
+            record.putIfAbsent("dedup", Json.node(onActive == null ? "task_id" : "none"));
+        }
+        boolean replaces = "none".equals(record.path("dedup").textValue());
         if (ORDERING_OPTIONS.stream().map(task.options()::get).anyMatch(Boolean.TRUE::equals)
                 || task.options().containsKey("debounce_ms")) {
             record.put("ordered", true);
@@ -262,8 +264,8 @@ public final class Client implements AutoCloseable {
 
     public <I> void signalOrStart(
             String taskId, String name, Object payload, Task<I, ?> task, I input, SubmitOptions options) {
-        if (options.options().containsKey("on_active") || options.options().containsKey("task_id")) {
-            throw new IllegalArgumentException("taskId and onActive do not apply to signalOrStart");
+        if (List.of("task_id", "dedup", "on_active").stream().anyMatch(options.options()::containsKey)) {
+            throw new IllegalArgumentException("taskId, dedup and onActive do not apply to signalOrStart");
         }
         send(signalRecord("signal_or_start", name, payload, null)
                 .put("task_id", taskId)
@@ -382,7 +384,12 @@ public final class Client implements AutoCloseable {
         return retry(task, taskId, Json.object("allow_after_hook", true));
     }
 
-    /** Starts an ended task again, repeating every step and effect. */
+    /** Retries a task although it has succeeded. With {@code fresh}, every step and effect is repeated. */
+    public <O> Submission<O> retrySucceeded(Task<?, O> task, String taskId, boolean fresh) {
+        return retry(task, taskId, Json.object("fresh", fresh, "allow_succeeded", true));
+    }
+
+    /** Starts a failed or cancelled task again, repeating every step and effect. */
     public <O> Submission<O> retryFresh(Task<?, O> task, String taskId) {
         return retry(task, taskId, Json.object("fresh", true));
     }

@@ -40,7 +40,7 @@ public record Enqueuer(String tenantId, String schema) {
      * Submits a task that starts if and only if the connection's transaction commits. That must be READ COMMITTED. A
      * second submission with the same task ID joins the first.
      *
-     * @throws IllegalArgumentException if the input cannot be stored, or for the options onActive and signalId
+     * @throws IllegalArgumentException if the input cannot be stored, or for the options dedup, onActive and signalId
      * @throws IllegalStateException without a task ID in a task function, where a replay would repeat it
      */
     public <I> Enqueued enqueue(Connection connection, Task<I, ?> task, I input, SubmitOptions options)

@@ -9,6 +9,14 @@ import java.util.Map;
 public final class SubmitOptions extends Options<SubmitOptions> {
     public static final SubmitOptions DEFAULT = new SubmitOptions(Map.of());
 
+    /** What becomes of a submission whose task ID has been used. */
+    public enum Dedup {
+        /** It is a duplicate, or with another input or start time a conflict. */
+        TASK_ID,
+        /** It runs the task again. */
+        NONE
+    }
+
     /** What becomes of a submission while the task has an active run. */
     public enum OnActive {
         REJECT,
@@ -56,7 +64,15 @@ public final class SubmitOptions extends Options<SubmitOptions> {
         return with("concurrency_limit", runs, 1, 1_000_000);
     }
 
-    /** Starts a new run even if the task has had one. */
+    /** The default is {@code TASK_ID}, unless there is an {@link #onActive}. */
+    public SubmitOptions dedup(Dedup mode) {
+        return with("dedup", mode);
+    }
+
+    /**
+     * Without an active run, {@code CANCEL_PREVIOUS} and {@code JOIN} start a new one. With {@code REJECT}, a used task
+     * ID is a conflict unless there is a {@link #dedup}.
+     */
     public SubmitOptions onActive(OnActive policy) {
         return with("on_active", policy);
     }

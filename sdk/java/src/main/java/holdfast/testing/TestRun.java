@@ -85,6 +85,7 @@ public final class TestRun<O> {
     private long deadlineMs = Long.MAX_VALUE;
     private String runId;
     private String status;
+    private boolean afterSuccess; // the next retry is allowed although the run has succeeded
     private JsonNode outcome;
     private JsonNode decision; // the last one
     private long revision;
@@ -374,6 +375,11 @@ public final class TestRun<O> {
         effects.afterHook = true;
     }
 
+    /** Lets the next retry execute the task again although it has succeeded. */
+    public void allowSucceeded() {
+        afterSuccess = true;
+    }
+
     boolean hookMayUndo() {
         return hook != null
                 && hook.effects.mayUndo()
@@ -389,7 +395,11 @@ public final class TestRun<O> {
             throw new IllegalStateException(
                     "only a run that has ended without unknown outcomes or unfinished undos can be retried");
         }
+        if (status.equals("succeeded") && !afterSuccess) {
+            throw new IllegalStateException("the task has succeeded; to execute it again, call allowSucceeded");
+        }
         effects.checkHooks();
+        afterSuccess = false;
         restart(steps);
         runner.settle();
     }
