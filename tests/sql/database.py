@@ -141,7 +141,8 @@ class Database:
 
     def retry(self, *items, stop=True, **item):
         """With `stop`, a cancelled run that the retry waits for loses its lease, and the retry becomes ready."""
-        rows = self.call("retry", **arrays(RETRY_ITEM, [self.record(RETRY_ITEM, i) for i in items or [item]]))
+        records = [self.record(RETRY_ITEM, {"allow_succeeded": True} | i) for i in items or [item]]
+        rows = self.call("retry", **arrays(RETRY_ITEM, records))
         for row in rows if stop else ():
             if row.outcome == "created" and not row.due:
                 self.sql("UPDATE @schema@.worker_leases l SET expires_at = clock_timestamp() FROM @schema@.agent_runs r "

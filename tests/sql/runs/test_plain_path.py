@@ -221,10 +221,13 @@ TWISTS = {
 
 TWISTS["enqueue"] = {
     name: TWISTS["submit"][name]
-    for name in (*ANY_CALL, "flow", "queue", "cancel waits", "signal waits", "purged", "recovering")
+    for name in (*ANY_CALL, "flow", "queue", "cancel waits", "signal waits", "recovering")
 } | {
     "labels": having(labels='{"customer": "c1"}', priority=3, traceparent=f"00-{1:032}-{2:016}-01"),
-    "known task": lambda db, _: db.submit(task="t"),
+    "known task": lambda db, _: db.submit(task="t", input={"n": 1}),
+    "purged": sql("""INSERT INTO @schema@.purged_runs (run_id, task, input_digest)
+                     SELECT gen_random_uuid(), @schema@.task_key('default', 't'),
+                            @schema@.stored_digest(@schema@.input_digest('{"n": 1}'))"""),
     "attempts": having(max_attempts=3),
     "declared attempts": sql("""UPDATE @schema@.registry SET declaration = '{"max_attempts": 7}'"""),
     "no task ID": having(task_id=None),

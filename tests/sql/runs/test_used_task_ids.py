@@ -173,8 +173,8 @@ def test_records_and_tasks_from_before_the_migration_keep_their_meaning(db):
     assert send(db, "t", OTHER, after, dedup=True) == "duplicate"  # the task has no digest
     assert send(db, sent=before, dedup=True, not_before=NOW + DAY) == "duplicate"
     assert "set dedup" in send(db, sent=after, must_be_new=True)
-    assert db.retry(task="t", source=source(after))[0].outcome == "not_allowed"
-    assert db.retry(task="t", source=source(before))[0].outcome == "created"
+    assert db.retry(task="t", source=source(after), allow_succeeded=None)[0].outcome == "not_allowed"
+    assert db.retry(task="t", source=source(before), allow_succeeded=None)[0].outcome == "created"
     commit(db, claim(db)[0], finish="succeeded")
     assert send(db, sent=before, must_be_new=True) == "created"
 
@@ -184,6 +184,6 @@ def test_a_success_is_retried_only_with_its_option(db, options):
     run = started(db, by_record)
     commit(db, run, finish="succeeded")
     for target in {"task": "t"}, {"run_id": run.run_id}:
-        [refused] = db.retry(target | options)
+        [refused] = db.retry(target | options | {"allow_succeeded": False})
         assert refused.outcome == "not_allowed" and "--allow-succeeded" in refused.warning
     assert db.retry(task="t", allow_succeeded=True, **options)[0].outcome == "created"
