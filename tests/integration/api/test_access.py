@@ -106,7 +106,7 @@ def test_a_scoped_token_works_in_its_tenant(console, other):
     console.call("submitTask", body={"task_id": "own", "handler": "job"}, token=ACME, expect=(201, 202))
     run = console.await_run("own", "succeeded", "acme")
     assert console.call("getTask", "own", token=ACME)["tenant_id"] == "acme"
-    console.call("retryRun", run["run_id"], token=BOTH)
+    console.call("retryRun", run["run_id"], body={"allow_succeeded": True}, token=BOTH)
 
 
 def test_a_scoped_token_gets_only_the_figures_of_its_tenant(console, other):

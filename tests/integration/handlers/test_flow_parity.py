@@ -163,7 +163,7 @@ class Side:
         self.site.cli("approval", "approve", operation, *options, dsn=self.site.boss_dsn)
 
     def preview(self, *options):
-        return json.loads(self.site.cli("retry", self.id, "--dry-run", "--json", *options))
+        return json.loads(self.site.cli("retry", self.id, "--allow-succeeded", "--dry-run", "--json", *options))
 
     def cuts(self):
         """The steps and calls that `--from` can name. A cut in a parallel branch would depend on timing."""
@@ -174,7 +174,8 @@ class Side:
         """Signals after the cut are awaited anew, so that the gates close again."""
         consumed = () if "--fresh" in options else {found["signal"] for found in self.preview(*options)["signals"]}
         self.service.repaired.add(self.id)
-        self.site.cli("retry", self.id, *options, *(f"--leave=signal:{name}" for name in consumed))
+        decisions = (f"--leave=signal:{name}" for name in consumed)
+        self.site.cli("retry", self.id, "--allow-succeeded", *options, *decisions)
 
 
 class Pair:

@@ -110,7 +110,7 @@ def test_only_a_fresh_retry_pays_again(shop, key):
     assert payments(shop, "order") == 1
 
     assert "cannot be combined" in cli(shop, "retry", "order", "--fresh", "--resume", code=2)
-    cli(shop, "retry", "order", "--fresh")
+    cli(shop, "retry", "order", "--fresh", "--allow-succeeded")
     ended(shop, "order", "succeeded", 5)
     assert payments(shop, "order") == 2
 

@@ -300,6 +300,7 @@ def test_an_open_enqueue_defers_only_its_own_record(site):
     site.produce("tasks", "ended", {"task_id": "ended", "handler": "plan", "input": {"steps": []}})
     site.await_run("ended", "succeeded")
     controls = {"cancelled": {"type": "cancel"}, "told": {"type": "signal", "name": "go"}, "ended": {"type": "retry"}}
+    controls["ended"]["allow_succeeded"] = True
     with contextlib.closing(site.db.another()) as application:
         application.begin()
         for task in "held", *controls:

@@ -96,8 +96,8 @@ async function obey({ case: id, verb, argument, ignore }) {
   const name = path.pop();
   const target = path.reduce((parent, child) => parent.calls.get(child).child, runners.get(id)[1]);
   return {
-    retry: () => target.retry({ fromStep: name || undefined }),
-    retry_after_hook: () => target.retry({ allowAfterHook: true }),
+    retry: () => target.retry({ fromStep: name || undefined, allowSucceeded: true }),
+    retry_after_hook: () => target.retry({ allowAfterHook: true, allowSucceeded: true }),
     cancel: () => target.cancel(),
     rollback: () => target.rollback(),
     signal: () => target.signal(name),

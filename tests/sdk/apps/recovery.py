@@ -117,8 +117,8 @@ def obey(runners, command):
     for child in children:
         target = target.calls[child].child
     {
-        "retry": lambda: target.retry(from_step=name or None),
-        "retry_after_hook": lambda: target.retry(allow_after_hook=True),
+        "retry": lambda: target.retry(from_step=name or None, allow_succeeded=True),
+        "retry_after_hook": lambda: target.retry(allow_after_hook=True, allow_succeeded=True),
         "cancel": target.cancel,
         "rollback": target.rollback,
         "signal": lambda: target.signal(name),

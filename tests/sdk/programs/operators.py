@@ -97,9 +97,9 @@ OPERATIONS = """
     FROM @schema@.agent_tasks t JOIN @schema@.agent_runs r USING (tenant_id, task_id)
     JOIN @schema@.tool_operations o USING (run_id) WHERE t.task_id = %s ORDER BY o.created_at, o.operation_id"""
 WITH_OPTION = {
-    "retry_after_hook": ("retry", "--allow-after-hook"),
-    "fresh": ("retry", "--fresh"),
-    "resume": ("retry", "--resume"),
+    "retry_after_hook": ("retry", "--allow-after-hook", "--allow-succeeded"),
+    "fresh": ("retry", "--fresh", "--allow-succeeded"),
+    "resume": ("retry", "--resume", "--allow-succeeded"),
     "resend": ("rollback", "--resend"),
 }
 
@@ -207,9 +207,11 @@ class OnPod:
         if verb == "rollback" and self.db.sql(STATE, task)[0].status == "running":
             return ["cancel", task, "--rollback"]
         if verb in WITH_OPTION:
-            return [WITH_OPTION[verb][0], task, WITH_OPTION[verb][1]]
-        if verb in ("retry", "cancel", "rollback", "signal"):
-            return [verb, task, *["--from"] * (verb == "retry" and name != ""), *name.split()]
+            return [WITH_OPTION[verb][0], task, *WITH_OPTION[verb][1:]]
+        if verb == "retry":
+            return [verb, task, "--allow-succeeded", *["--from"] * (name != ""), *name.split()]
+        if verb in ("cancel", "rollback", "signal"):
+            return [verb, task, *name.split()]
         [call] = self.db.sql(OPERATION, task, name, verb in ("gone", "stands"))
         verb = verb.removeprefix("revise_")
         if verb == "compensate":

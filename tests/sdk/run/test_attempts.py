@@ -146,12 +146,12 @@ def test_a_retry_keeps_the_generated_defaults_of_the_input(request, cluster):
     if request.node.callspec.params["cluster"] == "go":
         pytest.skip("a missing field is zero")
     first = cluster.client.submit("numbered", task_id="numbered").result(PATIENCE)
-    run(*cluster.command("retry", "numbered", "--from", "read"))
+    run(*cluster.command("retry", "numbered", "--from", "read", "--allow-succeeded"))
     query = "SELECT 1 FROM holdfast.agent_runs WHERE task_id = 'numbered' AND status = 'succeeded'"
     wait_until(lambda: len(sql(cluster, query)) == 2, PATIENCE, "the retry")
     shown = json.loads(run(*cluster.command("show", "numbered", "--json")))
     assert [each["output"] for each in shown["runs"]] == [first, first]
-    assert cluster.client.retry("numbered", fresh=True).result(PATIENCE) != first
+    assert cluster.client.retry("numbered", fresh=True, allow_succeeded=True).result(PATIENCE) != first
 
 
 def calls(cluster, task_id):

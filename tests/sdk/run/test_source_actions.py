@@ -131,7 +131,7 @@ def test_a_retry_after_a_timeout_gets_only_the_late_event(shop, language, key):
     send(shop, "paid", key, 2)
     until(shop, "keyed_events", "@schema@.event_key(name) = %s", key, count=2)
     assert shop.client.retry(task.task_id).result(PATIENCE) == [1, 2]
-    assert shop.client.retry(task.task_id, fresh=True).result(PATIENCE) == [1, 2]
+    assert shop.client.retry(task.task_id, fresh=True, allow_succeeded=True).result(PATIENCE) == [1, 2]
 
 
 @pytest.mark.full

@@ -15,7 +15,8 @@ from tests.sdk.programs.recovery import deploy, log_of, nodes, step
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
 
-COMMANDS = ["cancel", "cancel --rollback", "rollback", "retry", "retry"]
+RETRY = "retry --allow-succeeded"
+COMMANDS = ["cancel", "cancel --rollback", "rollback", RETRY, RETRY]
 UNFINISHED = """
     SELECT (@schema@.rollback_report(run_id) -> 'waiting')::text FROM @schema@.rollbacks WHERE ended_at IS NULL
     UNION ALL
@@ -26,7 +27,7 @@ def operate(pod, history, first):
     rng = history.rng
     if first:
         pod.ask(history.case, "start", rng.choice(TASKS))
-    for command in ["retry"] * (not first) + rng.choices(COMMANDS, k=rng.randint(0, 3)):
+    for command in [RETRY] * (not first) + rng.choices(COMMANDS, k=rng.randint(0, 3)):
         time.sleep(rng.random() / 4)
         pod.cli(*command.split(), history.case, "--reason", "test")
 

@@ -141,7 +141,7 @@ func TestRetry(t *testing.T) {
 	first := must(client.Submit(ctx, c, secondTime, none{}))
 	equal(t, failure(first.Result(ctx)).Failure.Reason, "early")
 	equal(t, must(must(client.Retry[string](ctx, c, first.TaskID)).Result(ctx)), "done")
-	equal(t, failure(must(client.Retry[string](ctx, c, first.TaskID, client.RetryOpts{Fresh: true, AllowAfterHook: true})).Result(ctx)).Status, "failed")
+	equal(t, failure(must(client.Retry[string](ctx, c, first.TaskID, client.RetryOpts{Fresh: true, AllowAfterHook: true, AllowSucceeded: true})).Result(ctx)).Status, "failed")
 }
 
 func TestRetryOfAnUnknownTask(t *testing.T) {

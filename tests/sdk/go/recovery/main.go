@@ -209,12 +209,14 @@ func obey(c command, reply object) {
 		task := hf.TaskNamed[input, json.RawMessage](name)
 		runs[c.Case] = holdfasttest.Start(runners[c.Case], task, input{c.Case, "main"}, holdfasttest.StartOpts{TaskID: c.Case})
 	case "retry":
+		target.AllowSucceeded()
 		if name == "" {
 			target.Retry()
 		} else {
 			target.RetryFrom(name)
 		}
 	case "retry_after_hook":
+		target.AllowSucceeded()
 		target.AllowAfterHook()
 		target.Retry()
 	case "cancel":

@@ -178,6 +178,9 @@ public final class Recovery {
             target = target.calls().get(path[i]).child();
         }
         String verb = command.get("verb").asText();
+        if (verb.startsWith("retry")) {
+            target.allowSucceeded();
+        }
         switch (verb.equals("retry") && !name.isEmpty() ? "retry_from" : verb) {
             case "start" -> {
                 RUNNERS.put(id, new Runner(APP).ignoreOptions(JSON.treeToValue(command.get("ignore"), String[].class)));

@@ -2,6 +2,7 @@ package unit;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import holdfast.App;
 import holdfast.Task;
@@ -54,6 +55,8 @@ class GeneratedDefaultsTest {
         run.signal("add", SENT);
         run.signal("add", SENT);
         run.result();
+        assertThrows(IllegalStateException.class, () -> run.retryFrom("pack"));
+        run.allowSucceeded();
         run.retryFrom("pack");
         run.result();
         assertEquals(2, seen.size(), seen::toString);
