@@ -36,9 +36,8 @@ static bool has_type(const struct checker *c, const struct json_value *value,
 
 static bool equal(const struct json_value *a, const struct json_value *b, struct arena *arena)
 {
-    if (json_is(a, JSON_NUMBER) && json_is(b, JSON_NUMBER))
-        return json_number(a) == json_number(b);
-    return json_kind(a) == json_kind(b) && span_eq(canon_write(a, arena), canon_write(b, arena));
+    return json_kind(a) == json_kind(b) && span_eq(canon_by_value(canon_write(a, arena), arena),
+                                                   canon_by_value(canon_write(b, arena), arena));
 }
 
 static const char *check_kind(const struct checker *c, const struct json_value *schema,
@@ -130,7 +129,8 @@ static const char *check_unique(const struct checker *c, const struct json_value
     size_t n = json_count(array);
     const char **texts = arena_array(c->arena, n + 1, sizeof *texts);
     for (struct json_iter it = json_iter(array); json_next(&it);)
-        texts[it.index] = arena_dup_text(c->arena, canon_write(it.value, c->arena));
+        texts[it.index] =
+            arena_dup_text(c->arena, canon_by_value(canon_write(it.value, c->arena), c->arena));
     qsort((void *)texts, n, sizeof *texts, compare_texts);
     for (size_t i = 1; i < n; i++)
         if (strcmp(texts[i - 1], texts[i]) == 0)
@@ -149,6 +149,39 @@ static const char *check_names(struct checker *c, const struct json_value *names
     return problem;
 }
 
+static void note_keyword(struct checker *c, const char *keyword)
+{
+    if (c->unchecked == NULL)
+        return;
+    char *word = arena_printf(c->arena, " %.40s ", keyword);
+    text_make_utf8(word);
+    if (strstr(c->unchecked, word) == NULL && strlen(c->unchecked) < MAX_UNCHECKED_BYTES)
+        c->unchecked = arena_printf(c->arena, "%s%s", c->unchecked, word + 1);
+}
+
+/* NULL for a remote schema, an anchor or a pointer that leads nowhere. */
+static const struct json_value *referenced(const struct checker *c, struct span ref)
+{
+    return span_eq_text(ref, "#") || span_starts_with(ref, SPAN_LIT("#/"))
+               ? json_pointer(c->root, span_of(ref.p + 1), NULL)
+               : NULL;
+}
+
+/* Whether a known keyword has a form that is not checked, such as that of an earlier draft. */
+static bool has_other_form(const struct checker *c, const struct json_value *schema,
+                           const struct json_iter *keyword)
+{
+    if (span_eq_text(keyword->key, "$ref"))
+        return referenced(c, json_text(keyword->value)) == NULL;
+    if (span_eq_text(keyword->key, "additionalProperties"))
+        return json_get(schema, "patternProperties") != NULL;
+    if (span_eq_text(keyword->key, "items"))
+        return json_is(keyword->value, JSON_ARRAY);
+    if (span_eq_text(keyword->key, "required"))
+        return !json_is(keyword->value, JSON_ARRAY);
+    return span_starts_with(keyword->key, SPAN_LIT("exclusive")) && json_bool(keyword->value);
+}
+
 static void note_unchecked(struct checker *c, const struct json_value *schema)
 {
     static const char known[] =
@@ -159,13 +192,9 @@ static void note_unchecked(struct checker *c, const struct json_value *schema)
         " $schema $id id $defs definitions $comment title description default examples deprecated"
         " readOnly writeOnly discriminator ";
     for (struct json_iter it = json_iter(schema); json_is(schema, JSON_OBJECT) && json_next(&it);) {
-        char *word = arena_printf(c->arena, " %.40s ", it.key.p);
-        bool is_remote =
-            span_eq_text(it.key, "$ref") && !span_starts_with(json_text(it.value), SPAN_LIT("#"));
-        text_make_utf8(word);
-        if ((is_remote || strstr(known, word) == NULL) && strstr(c->unchecked, word) == NULL &&
-            strlen(c->unchecked) < MAX_UNCHECKED_BYTES)
-            c->unchecked = arena_printf(c->arena, "%s%s", c->unchecked, word + 1);
+        if (strstr(known, arena_printf(c->arena, " %.40s ", it.key.p)) == NULL ||
+            has_other_form(c, schema, &it))
+            note_keyword(c, it.key.p);
     }
 }
 
@@ -224,30 +253,62 @@ static const char *check_any(struct checker *c, const struct json_value *alterna
     return first;
 }
 
+enum fit { FITS_NOT, FITS_PERHAPS, FITS };
+
+/* An unchecked keyword could be the one that refuses the value. */
+static enum fit fit_of(struct checker *c, const struct json_value *schema,
+                       const struct json_value *value, const char *path, const char **ret_problem)
+{
+    struct checker inner = *c;
+    inner.unchecked = " ";
+    *ret_problem = check(&inner, schema, value, path);
+    c->checks = inner.checks;
+    if (*ret_problem != NULL)
+        return FITS_NOT;
+    char *rest = arena_dup_text(c->arena, span_of(inner.unchecked + 1));
+    while (*rest != '\0')
+        note_keyword(c, strsep(&rest, " "));
+    return inner.unchecked[1] != '\0' ? FITS_PERHAPS : FITS;
+}
+
+static const char *check_one(struct checker *c, const struct json_value *alternatives,
+                             const struct json_value *value, const char *path)
+{
+    size_t count[FITS + 1] = {};
+    const char *first = NULL;
+    for (struct json_iter it = json_iter(alternatives); json_next(&it);) {
+        const char *problem;
+        count[fit_of(c, it.value, value, path, &problem)]++;
+        first = first != NULL ? first : problem;
+    }
+    if (count[FITS] > 1)
+        return arena_printf(c->arena, "%s must fit only one alternative of oneOf, not %zu", path,
+                            count[FITS]);
+    size_t possible = count[FITS] + count[FITS_PERHAPS];
+    if (possible > 1 || c->checks == MAX_CHECKS)
+        note_keyword(c, "oneOf");
+    return possible > 0 ? NULL : first;
+}
+
 static const char *check_others(struct checker *c, const struct json_value *schema,
                                 const struct json_value *value, const char *path)
 {
-    struct span ref = json_text(json_get(schema, "$ref"));
     const char *problem = check_any(c, json_get(schema, "anyOf"), value, path);
-    if (problem == NULL)
-        problem = check_any(c, json_get(schema, "oneOf"), value, path);
+    if (problem == NULL && json_get(schema, "oneOf") != NULL)
+        problem = check_one(c, json_get(schema, "oneOf"), value, path);
     for (struct json_iter it = json_iter(json_get(schema, "allOf")); !problem && json_next(&it);)
         problem = check(c, it.value, value, path);
     const struct json_value *forbidden = json_get(schema, "not");
     if (problem == NULL && forbidden != NULL) {
-        /* An unchecked keyword in it could be the one that admits the value. */
-        struct checker inner = *c;
-        inner.unchecked = " ";
-        if (check(&inner, forbidden, value, path) == NULL && strcmp(inner.unchecked, " ") == 0)
+        const char *mismatch;
+        enum fit fit = fit_of(c, forbidden, value, path, &mismatch);
+        if (fit == FITS)
             problem = arena_printf(c->arena, "%s is not allowed", path);
-        else if (c->unchecked != NULL && inner.unchecked[1] != '\0' &&
-                 strstr(c->unchecked, " not ") == NULL)
-            c->unchecked = arena_printf(c->arena, "%snot ", c->unchecked);
-        c->checks = inner.checks;
+        else if (fit == FITS_PERHAPS || c->checks == MAX_CHECKS)
+            note_keyword(c, "not");
     }
-    if (problem == NULL && span_starts_with(ref, SPAN_LIT("#")))
-        problem = check(c, json_pointer(c->root, span_of(ref.p + 1), NULL), value, path);
-    return problem;
+    const struct json_value *other = referenced(c, json_text(json_get(schema, "$ref")));
+    return problem == NULL && other != NULL ? check(c, other, value, path) : problem;
 }
 
 static const char *check(struct checker *c, const struct json_value *schema,

@@ -1,6 +1,6 @@
 /* Checks the structure of a value against a JSON Schema. Threads: any.
  *
- * note_unchecked() lists the keywords that count. oneOf counts as anyOf, and $ref only within the
+ * note_unchecked() lists the keywords that count. $ref counts only as a pointer within the
  * schema. Others, such as format and pattern, are not checked. */
 #ifndef HOLDFAST_SCHEMAS_CODEC_JSON_SCHEMA_H
 #define HOLDFAST_SCHEMAS_CODEC_JSON_SCHEMA_H

@@ -47,6 +47,13 @@ static void each_keyword_accepts_and_refuses(void **state)
         {"{'uniqueItems':true}", "[1,'1']", "[{'a':1,'b':2},0,{'b':2,'a':1}]", "r must not repeat"},
         {"{'minProperties':1}", "{'a':1}", "{}", "the number of fields in r must be at least 1"},
         {"{'propertyNames':{'enum':['a']}}", "{'a':1}", "{'b':1}", "a field's name in r must be"},
+        {"{'oneOf':[{'required':['a']},{'required':['b']}]}", "{'b':1}", "{'a':1,'b':1}",
+         "r must fit only one"},
+        {"{'oneOf':[{'type':'null'},{'type':'string'}]}", "'a'", "1", "r must be of type"},
+        {"{'not':{'oneOf':[{'minimum':0},{'maximum':5}]}}", "3", "7", "r is not allowed"},
+        {"{'uniqueItems':true}", "[1,1.5]", "[1,1.0]", "r must not repeat"},
+        {"{'const':[9007199254740993,1]}", "[9007199254740993,1.0]", "[9007199254740992,1]",
+         "r must be ["},
         {"{'not':{'type':'null'}}", "1", "null", "r is not allowed"},
         {"{'items':{'$ref':'#/items'},'format':7}", "[]", "[1]", "the schema is circular"},
         {"{'anyOf':[{'type':'null'},{'$ref':'#'},{'$ref':'#'}]}", "null", "1", "r must be"},
@@ -69,7 +76,15 @@ static void unchecked_keywords_are_named_once(void **state)
     static const char *const cases[][2] = {
         {"{'title':'t','items':{'minLength':1}}", ""},
         {"{'items':{'format':'email','pattern':'@'}}", "format pattern"},
-        {"{'$ref':'other.json','not':{'contains':false}}", "not $ref"},
+        {"{'$ref':'other.json','not':{'contains':false}}", "contains not $ref"},
+        {"{'oneOf':[{'type':'array'},{'items':{'pattern':'@'}}]}", "pattern oneOf"},
+        {"{'oneOf':[{'type':'null'},{'items':{'pattern':'@'}}]}", "pattern"},
+        {"{'$ref':'#anchor'}", "$ref"},
+        {"{'$ref':'#/$defs/missing'}", "$ref"},
+        {"{'items':[false],'exclusiveMinimum':true,'required':true}",
+         "items exclusiveMinimum required"},
+        {"{'patternProperties':{},'additionalProperties':false}",
+         "patternProperties additionalProperties"},
     };
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
