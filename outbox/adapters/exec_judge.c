@@ -76,7 +76,7 @@ void exec_judge(struct dispatch *d, const struct config_tool *tool, const struct
     } else if (flooded && tool->response != RESPONSE_IGNORE) {
         judge_oversized(d);
     } else if (end->exit_code == 0) {
-        judge_output(d, tool, end->output, true);
+        judge_output(d, judge_read(tool->response, end->output, true, d->arena));
     } else {
         judge_exit(d, tool, end);
     }

@@ -4,7 +4,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/clock.h"
 #include "base/text.h"
@@ -21,15 +20,6 @@ static void judge_refusal(struct dispatch *d, const struct http_answer *answer,
     d->verdict = VERDICT_FAILED_FINAL;
     d->result = http_result(d->declared, answer, storable ? json_write(body, d->arena) : SPAN_NULL,
                             d->arena);
-}
-
-// Other media types may be a captive page or a broken gateway, so they need the option `response`.
-// Many servers label JSON as text/plain; a damaged object must not pass as a string.
-static bool is_plain_text(const struct http_answer *answer)
-{
-    struct span type = http_answer_header(answer, "content-type");
-    return type.n >= 10 && strncasecmp(type.p, "text/plain", 10) == 0 &&
-           !span_starts_with(answer->body, SPAN_LIT("{"));
 }
 
 // 409 to a key that the service still works on. It has the request, but has not accepted it.
@@ -142,9 +132,10 @@ static void judge_oversized_body(struct dispatch *d, const struct http_answer *a
     enum config_response format = d->declared->response;
     char first = answer->body.p[0];
     if (format == RESPONSE_IGNORE) {
-        judge_output(d, d->declared, SPAN_NULL, false);
+        judge_output(d, judge_read(format, SPAN_NULL, false, d->arena));
     } else if (format == RESPONSE_TEXT || format == RESPONSE_BASE64 || first == '{' ||
-               first == '[' || first == '"' || (format == RESPONSE_AUTO && is_plain_text(answer))) {
+               first == '[' || first == '"' ||
+               (format == RESPONSE_AUTO && http_is_plain_text(answer))) {
         judge_oversized(d);
     } else {
         judge_unknown(d, 0);
@@ -201,7 +192,17 @@ static enum resource_state state_in(const struct config_tool *tool, const struct
     return state != STATE_MISSING ? state : resource_state_of(tool, body, arena);
 }
 
-static void judge_2xx(struct dispatch *d, const struct http_answer *answer, struct span bytes)
+// Whatever `response` is, a body that was not parsed may hold a failed state.
+static void judge_unread_state(struct dispatch *d)
+{
+    d->evidence = evidence_with(d->evidence, "detail",
+                                SPAN_LIT("the response's state cannot be read, because its body is not "
+                                         "JSON, or has NaN, U+0000 or a lone surrogate"),
+                                d->arena);
+    judge_unknown(d, 0);
+}
+
+static void judge_2xx(struct dispatch *d, const struct http_answer *answer, struct span raw)
 {
     const struct config_tool *tool = d->declared;
     bool in_progress = is_in_progress(tool, answer->status);
@@ -211,7 +212,11 @@ static void judge_2xx(struct dispatch *d, const struct http_answer *answer, stru
     bool names_job = span_of(tool->poll_header).n > 0 &&
                      http_answer_header(answer, tool->poll_header).n > 0;
     if (state == STATE_SUCCEEDED || (state == STATE_MISSING && !in_progress && !names_job)) {
-        judge_output(d, tool, bytes, is_plain_text(answer));
+        if (span_of(tool->state).n > 0 && body == NULL && answer->body.n > 0) {
+            judge_unread_state(d);
+        } else {
+            judge_output(d, http_read_body(tool, answer, raw, d->arena));
+        }
         return;
     }
     d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
@@ -226,18 +231,19 @@ static void judge_2xx(struct dispatch *d, const struct http_answer *answer, stru
 
 // The body of a redirect or an error is often a page, which says nothing against the status.
 static void judge_named_success(struct dispatch *d, const struct http_answer *answer,
-                                struct span bytes)
+                                struct span raw)
 {
     enum config_response format = d->declared->response;
     bool is_page = (format == RESPONSE_AUTO || format == RESPONSE_JSON) &&
-                   http_body_json(answer, d->arena) == NULL;
-    judge_output(d, d->declared, is_page ? SPAN_NULL : bytes, false);
+                   http_body_document(d->declared, answer, d->arena) == NULL;
+    judge_output(d, is_page ? judge_read(format, SPAN_NULL, false, d->arena)
+                            : http_read_body(d->declared, answer, raw, d->arena));
 }
 
 static void judge_error(struct dispatch *d, const struct http_answer *answer)
 {
     const struct config_tool *tool = d->declared;
-    const struct json_value *body = http_body_json(answer, d->arena);
+    const struct json_value *body = http_body_document(tool, answer, d->arena);
     bool repeatable = tool->capability == CAPABILITY_IDEMPOTENCY_KEY ||
                       tool->capability == CAPABILITY_SAFE_TO_REPEAT;
     if (has_final_error(tool, answer->status, body, d->arena)) {
@@ -264,11 +270,10 @@ static void judge_complete(struct dispatch *d, const struct http_answer *receive
 {
     const struct config_tool *tool = d->declared;
     const struct http_answer answer = http_in_utf8(received, d->arena);
-    struct span bytes = tool->response == RESPONSE_BASE64 ? received->body : answer.body;
     if (answer.status / 100 == 2) {
-        judge_2xx(d, &answer, bytes);
+        judge_2xx(d, &answer, received->body);
     } else if (config_status_in(&tool->success_statuses, answer.status)) {
-        judge_named_success(d, &answer, bytes);
+        judge_named_success(d, &answer, received->body);
     } else {
         judge_error(d, &answer);
     }

@@ -1,8 +1,7 @@
 #include "outbox/adapters/http_response_int.h"
 
 #include <ctype.h>
-
-#include "outbox/dispatch/dispatch_int.h"
+#include <strings.h>
 
 const struct json_value *http_body_json(const struct http_answer *answer, struct arena *arena)
 {
@@ -21,6 +20,46 @@ struct http_answer http_in_utf8(const struct http_answer *answer, struct arena *
         http_body_json(answer, arena) == NULL)
         decoded.body = text;
     return decoded;
+}
+
+// After a byte-order mark and white space; NUL if there is none.
+static char first_byte(struct span body)
+{
+    size_t at = span_starts_with(body, SPAN_LIT("\uFEFF")) ? strlen("\uFEFF") : 0;
+    while (at < body.n && isspace((unsigned char)body.p[at]))
+        at++;
+    return at < body.n ? body.p[at] : '\0';
+}
+
+// Other media types may be a captive page or a broken gateway, so they need the option `response`.
+// Many servers label JSON as text/plain; a damaged object must not pass as a string.
+bool http_is_plain_text(const struct http_answer *answer)
+{
+    struct span type = http_answer_header(answer, "content-type");
+    return type.n >= 10 && strncasecmp(type.p, "text/plain", 10) == 0 &&
+           first_byte(answer->body) != '{';
+}
+
+static bool is_never_parsed(const struct config_tool *tool, const struct http_answer *answer)
+{
+    return tool->response != RESPONSE_JSON && answer->body.n > 0 && http_is_plain_text(answer) &&
+           first_byte(answer->body) != '[';
+}
+
+const struct json_value *http_body_document(const struct config_tool *tool,
+                                            const struct http_answer *answer, struct arena *arena)
+{
+    return is_never_parsed(tool, answer) ? NULL : http_body_json(answer, arena);
+}
+
+struct reading http_read_body(const struct config_tool *tool, const struct http_answer *answer,
+                              struct span raw, struct arena *arena)
+{
+    enum config_response format = tool->response;
+    if (format == RESPONSE_AUTO && is_never_parsed(tool, answer))
+        format = RESPONSE_TEXT;
+    return judge_read(format, format == RESPONSE_BASE64 ? raw : answer->body,
+                      http_is_plain_text(answer), arena);
 }
 
 enum resource_state resource_state_of(const struct config_tool *tool,

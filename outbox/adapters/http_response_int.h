@@ -4,13 +4,22 @@
 
 #include "config/config.h"
 #include "net/http_client.h"
-#include "schemas/codec/json.h"
+#include "outbox/dispatch/dispatch_int.h"
 
 // The response with its body in UTF-8, if it declares another charset and is not UTF-8 JSON.
 struct http_answer http_in_utf8(const struct http_answer *answer, struct arena *arena);
 
 // NULL if the body is not JSON. Its numbers may exceed what can be stored.
 const struct json_value *http_body_json(const struct http_answer *answer, struct arena *arena);
+
+// Whether the body is text/plain and does not begin like a JSON object.
+bool http_is_plain_text(const struct http_answer *answer);
+// The same as http_body_json(), but NULL for plain text such as the ID 4521e10.
+const struct json_value *http_body_document(const struct config_tool *tool,
+                                            const struct http_answer *answer, struct arena *arena);
+// The result of a successful call or query. `answer` is http_in_utf8() of one with the body `raw`.
+struct reading http_read_body(const struct config_tool *tool, const struct http_answer *answer,
+                              struct span raw, struct arena *arena);
 
 enum resource_state { STATE_MISSING, STATE_SUCCEEDED, STATE_FAILED, STATE_RUNNING };
 // What the tool's `state` says of a resource, which may be NULL.

@@ -141,14 +141,20 @@ void judge_not_sent(struct dispatch *d, int64_t at_least_ms);
 void judge_unknown(struct dispatch *d, int64_t at_least_ms);
 // The service has accepted the call. asked_ms: when it wants to be polled; 0: it does not say.
 void judge_accepted(struct dispatch *d, int64_t asked_ms);
-// Whether a comma-separated list contains the word.
+// Whether a comma-separated list contains the word. An item with a space is in double quotes.
 bool judge_is_listed(const char *list, struct span word);
 // Whether a status is a rejected credential or an exceeded quota: the call was not executed.
 bool judge_is_turned_away(const struct config_tool *tool, int status, int64_t retry_after_ms);
-// result.c: the call reported success. Succeeds with `output` read as the tool's `response` says,
-// or is unknown with the reason in the evidence. plain_text: output that is not JSON is expected.
-void judge_output(struct dispatch *d, const struct config_tool *tool, struct span output,
-                  bool plain_text);
+// result.c. plain_text: with RESPONSE_AUTO, output that is not JSON is a string.
+struct reading {
+    struct span result;
+    const struct json_value *json; // the output, if it was read as JSON
+    const char *problem;           // not NULL: why there is no result; it quotes no output
+};
+struct reading judge_read(enum config_response format, struct span output, bool plain_text,
+                          struct arena *arena);
+// The call reported success. Succeeds, or is unknown with the problem in the evidence.
+void judge_output(struct dispatch *d, struct reading reading);
 // Many results can wait for the database, so nothing else of a response may stay in memory. Between
 // these calls, d->arena is a temporary one. judge_end() takes what judge_begin() has returned.
 struct arena *judge_begin(struct dispatch *d);

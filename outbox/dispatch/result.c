@@ -15,52 +15,55 @@ static bool is_text(struct span s)
     return true;
 }
 
-static const char *string_result(struct dispatch *d, struct span s)
+static struct reading no_result(const char *problem)
+{
+    return (struct reading){.result = SPAN_LIT("null"), .problem = problem};
+}
+
+static struct reading string_result(struct span s, struct arena *arena)
 {
     if (!is_text(s))
-        return "the response is not UTF-8 text; set response = base64 or ignore";
-    struct json_builder *b = json_builder_new(d->arena);
-    d->result = json_build(b, json_new_text_borrowed(b, s));
-    return NULL;
+        return no_result("the response is not UTF-8 text; set response = base64 or ignore");
+    struct json_builder *b = json_builder_new(arena);
+    return (struct reading){.result = json_build(b, json_new_text_borrowed(b, s))};
 }
 
-// NULL, or why there is no result. The reason is logged, so it quotes nothing of the output.
-static const char *read_result(struct dispatch *d, enum config_response format, struct span output,
-                               bool plain_text)
+struct reading judge_read(enum config_response format, struct span output, bool plain_text,
+                          struct arena *arena)
 {
-    d->result = SPAN_LIT("null");
+    output = output.n > 0 ? output : SPAN_LIT("");
     if (format == RESPONSE_TEXT)
-        return string_result(d, output);
+        return string_result(output, arena);
     if (format == RESPONSE_BASE64)
-        return string_result(d, to_base64(output, d->arena));
+        return string_result(to_base64(output, arena), arena);
     if (format == RESPONSE_IGNORE || output.n == 0)
-        return NULL;
+        return (struct reading){.result = SPAN_LIT("null")};
     const struct json_value *body = NULL;
     struct json_error error;
-    if (json_parse(output, NULL, d->arena, &body, &error)) {
-        d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
-        d->result = json_write(body, d->arena);
-        d->result_is_body = true;
-        return NULL;
-    }
+    if (json_parse(output, NULL, arena, &body, &error))
+        return (struct reading){.result = json_write(body, arena), .json = body};
     if (format == RESPONSE_AUTO && plain_text)
-        return string_result(d, output);
+        return string_result(output, arena);
     bool json_like = output.p[0] == '{' || output.p[0] == '[';
-    return arena_printf(d->arena, "%s (%s); set response = text to receive it as a string",
-                        json_like ? "the response's JSON is invalid or cannot be stored, as with "
-                                    "NaN, U+0000 or a lone surrogate"
-                                  : "the response is not JSON",
-                        error.reason);
+    return no_result(
+        arena_printf(arena, "%s (%s); set response = text to receive it as a string",
+                     json_like ? "the response's JSON is invalid or cannot be stored, as with "
+                                 "NaN, U+0000 or a lone surrogate"
+                               : "the response is not JSON",
+                     error.reason));
 }
 
-void judge_output(struct dispatch *d, const struct config_tool *tool, struct span output,
-                  bool plain_text)
+void judge_output(struct dispatch *d, struct reading reading)
 {
-    const char *problem =
-        read_result(d, tool->response, output.n > 0 ? output : SPAN_LIT(""), plain_text);
     d->verdict = VERDICT_SUCCEEDED;
-    if (problem != NULL) {
-        d->evidence = evidence_with(d->evidence, "detail", span_of(problem), d->arena);
+    d->result = reading.result;
+    if (reading.json != NULL) {
+        d->remote_id =
+            judge_remote_id(reading.json, d->claim.declaration.text, &d->evidence, d->arena);
+        d->result_is_body = true;
+    }
+    if (reading.problem != NULL) {
+        d->evidence = evidence_with(d->evidence, "detail", span_of(reading.problem), d->arena);
         judge_unknown(d, 0);
     } else if (d->result.n > VALUE_MAX_BYTES) { // base64 and escapes add to a response
         judge_oversized(d);

@@ -165,25 +165,43 @@ static void look_for_it(struct question *q, const struct json_value *body)
         query_judge_found(q, found);
 }
 
-// A finished job may have no document: its status URL redirects to the resource, or is empty. With
-// deterministic_id, only a document shows whose resource it is.
-static bool is_done_without_document(const struct config_tool *tool,
-                                     const struct http_answer *answer)
+// Whether the status alone says that the job is done. With deterministic_id, only a document shows
+// whose resource it is.
+static bool needs_no_document(const struct config_tool *tool)
 {
-    bool empty = answer->body.n == 0 && config_tool_succeeds_when_found(tool) &&
-                 tool->query_found[0] == '\0' && tool->query_absent[0] == '\0';
-    return (answer->status == 303 || empty) && tool->capability != CAPABILITY_DETERMINISTIC_ID;
+    return config_tool_succeeds_when_found(tool) && tool->query_found[0] == '\0' &&
+           tool->query_absent[0] == '\0' && tool->capability != CAPABILITY_DETERMINISTIC_ID;
+}
+
+// The whole body is the result, so it is read as the response to a call is.
+static void read_whole_body(struct question *q, const struct http_answer *answer, struct span raw)
+{
+    struct reading reading = http_read_body(q->declared, answer, raw, q->arena);
+    q->finding = reading.problem == NULL ? FOUND_SUCCEEDED : FOUND_NOTHING;
+    q->result = reading.problem == NULL ? reading.result : SPAN_NULL;
+    if (reading.problem != NULL) {
+        note(q, "reading", "not_as_declared");
+        note(q, "detail", reading.problem);
+    }
 }
 
 static void judge_found_status(struct question *q, const struct http_answer *received)
 {
+    const struct config_tool *tool = q->declared;
     const struct http_answer answer = http_in_utf8(received, q->arena);
     const struct json_value *body = http_body_json(&answer, q->arena);
     if (body != NULL) {
-        look_for_it(q, body);
-    } else if (is_done_without_document(q->declared, &answer)) {
-        q->finding = FOUND_SUCCEEDED;
+        look_for_it(q, body); // also in text/plain, where false or null must not mean success
+        bool is_json = (tool->response == RESPONSE_AUTO || tool->response == RESPONSE_JSON) &&
+                       (json_is(body, JSON_OBJECT) || json_is(body, JSON_ARRAY));
+        if (q->finding == FOUND_SUCCEEDED && tool->query_found[0] == '\0' && !is_json) {
+            read_whole_body(q, &answer, received->body);
+        }
+    } else if (answer.status == 303 && tool->capability != CAPABILITY_DETERMINISTIC_ID) {
+        q->finding = FOUND_SUCCEEDED; // the status URL redirects to the resource
         q->result = SPAN_LIT("null");
+    } else if (needs_no_document(tool)) {
+        read_whole_body(q, &answer, received->body);
     } else {
         note(q, "reading", "not_as_declared");
     }

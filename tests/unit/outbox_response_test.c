@@ -14,6 +14,7 @@
 #define FOUND "\"state_succeeded\":\"found\""
 #define OK_FLAG "\"state\":\"/ok\",\"state_succeeded\":\"true\",\"state_failed\":\"false\""
 #define KEY "\"capability\":\"idempotency_key\""
+#define PLAIN "Content-Type: text/plain"
 #define LATIN1 "Content-Type: application/json; charset=ISO-8859-1"
 
 static struct arena *arena;
@@ -207,6 +208,82 @@ static void a_body_is_decoded_by_its_declared_charset(void **state)
     assert_span(CALL(.status = 200, .head = LATIN1, .body = "\xf6").result, "\"9g==\"");
 }
 
+static void plain_text_is_parsed_only_as_an_object_or_array(void **)
+{
+    static const char *const cases[][2] = {
+        {"4521e10", "\"4521e10\""},
+        {"4521010\n", "\"4521010\\n\""},
+        {"true", "\"true\""},
+        {"\"a\"", "\"\\\"a\\\"\""},
+        {"[ok] done", "\"[ok] done\""},
+        {" [1]", "[1]"},
+        {"\uFEFF{}", "{}"},
+        {"", "null"},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        const struct exchange e = {
+            .options = FOUND, .status = 200, .head = PLAIN, .body = cases[i][0]};
+        assert_span(call(&e).result, cases[i][1]);
+        assert_span(query(&e).result, cases[i][1]);
+    }
+    assert_int_equal(CALL(.status = 200, .head = PLAIN, .body = "\n{\"a\"").verdict,
+                     VERDICT_UNKNOWN);
+    assert_int_equal(QUERY(.options = FOUND, .status = 200, .head = PLAIN, .body = "false").finding,
+                     FOUND_ABSENT);
+    assert_span(CALL(.status = 400, .head = PLAIN, .body = "4521e10").result, "{\"status\":400}");
+    assert_span(
+        CALL(.options = "\"success_statuses\":\"409\"", .status = 409, .head = PLAIN, .body = "1e3")
+            .result,
+        "null");
+    section.response = RESPONSE_JSON;
+    assert_span(CALL(.status = 200, .head = PLAIN, .body = "12").result, "12");
+}
+
+static void a_state_that_cannot_be_read_is_never_a_success(void **)
+{
+    static const char *const bodies[] = {"{\"status\":\"failed\",\"holder\":\"Ann \\ud83d\"}",
+                                         "[{\"status\":\"failed\"", "status=failed"};
+    static const enum config_response formats[] = {RESPONSE_AUTO, RESPONSE_JSON, RESPONSE_TEXT,
+                                                   RESPONSE_BASE64, RESPONSE_IGNORE};
+    for (size_t i = 0; i < COUNT_OF(bodies) * COUNT_OF(formats); i++) {
+        section.response = formats[i / COUNT_OF(bodies)];
+        struct exchange e = {
+            .options = STATE, .status = 201, .head = PLAIN, .body = bodies[i % COUNT_OF(bodies)]};
+        assert_string_equal(outcome_of(call(&e)), "unknown");
+        assert_int_equal(query(&e).finding, FOUND_NOTHING);
+        e.status = 202;
+        assert_string_equal(outcome_of(call(&e)), "pending");
+    }
+}
+
+static void a_poll_reads_a_body_as_a_call_does(void **)
+{
+    static const struct {
+        enum config_response format;
+        const char *body, *result;
+    } cases[] = {
+        {RESPONSE_TEXT, "a,b\n", "\"a,b\\n\""},
+        {RESPONSE_TEXT, "[7]", "\"[7]\""},
+        {RESPONSE_TEXT, "", "\"\""},
+        {RESPONSE_BASE64, "\xf6", "\"9g==\""},
+        {RESPONSE_IGNORE, "<p>", "null"},
+        {RESPONSE_JSON, "[7]", "[7]"},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        section.response = cases[i].format;
+        const struct exchange e = {
+            .options = FOUND, .status = 200, .head = LATIN1, .body = cases[i].body};
+        assert_span(call(&e).result, cases[i].result);
+        assert_span(query(&e).result, cases[i].result);
+        assert_int_equal(query(&e).finding, FOUND_SUCCEEDED);
+    }
+    section.response = RESPONSE_TEXT;
+    assert_int_equal(QUERY(.options = FOUND, .status = 200, .body = "\xff").finding, FOUND_NOTHING);
+    assert_int_equal(
+        QUERY(.options = FOUND ",\"query_found\":\"/0\"", .status = 200, .body = "a,b").finding,
+        FOUND_NOTHING);
+}
+
 static void named_headers_come_with_every_result(void **state)
 {
     (void)state;
@@ -316,6 +393,9 @@ int main(void)
         TEST(a_running_call_is_resent_at_the_pace_of_polls),
         TEST(retry_after_may_have_a_fraction),
         TEST(a_body_is_decoded_by_its_declared_charset),
+        TEST(plain_text_is_parsed_only_as_an_object_or_array),
+        TEST(a_state_that_cannot_be_read_is_never_a_success),
+        TEST(a_poll_reads_a_body_as_a_call_does),
         TEST(named_headers_come_with_every_result),
         TEST(named_statuses_mean_success),
         TEST(a_finished_job_may_have_no_document),
