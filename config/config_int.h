@@ -106,6 +106,7 @@ bool config_set_value(const struct option *o, void *base, const char *value, str
                       const char **ret_reason);
 /* lists.c. `o` may be NULL. Normalizing edits `value` in place, if the option is a list. */
 bool config_lists_phrases(const struct option *o); /* whether a space never separates its items */
+bool config_lists_quoted(const struct option *o);  /* whether an item with a space needs quotes */
 void config_normalize_list(const struct option *o, char *value);
 /* The value as it would be written in a file. */
 void config_value_text(const struct option *o, const void *base, struct text *t);

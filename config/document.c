@@ -130,7 +130,7 @@ static const char document_head[] =
     "| `name = value ; text` | A trailing comment. ` #` also starts one after a number, boolean, choice or quoted value. |\n"
     "| `name = \"value\"`, `'value'` | The quotes are removed and protect ` ;`. There are no escapes. |\n"
     "| An indented line | Continues the previous value, after one space. |\n"
-    "| `a, b` | A list. A space or an indented line also starts an item, except where items may contain spaces: `filter_values`, `schema_registry.headers` and `api.*_groups` need commas. |\n"
+    "| `a, b` | A list. A space or an indented line also starts an item, except where items may contain spaces: `filter_values`, `schema_registry.headers` and `api.*_groups` need commas. So do `state_succeeded`, `state_failed` and `final_errors`, in which an item with a space is in double quotes. |\n"
     "| `250ms`, `1.5s`, `1h30m`, `7d` | A duration. A bare number is milliseconds. |\n"
     "| `64kB`, `1MB`, `64KiB`, `1MiB` | A size, in powers of 1000 or 1024. A bare number is bytes. |\n"
     "| `true`, `yes`, `on`, `1`; `false`, `no`, `off`, `0` | A boolean. Booleans and choices ignore case. |\n"

@@ -113,8 +113,17 @@ static bool is_typed(const struct reader *r, const char *value, size_t hash)
     return o != NULL && o->kind != KIND_TEXT;
 }
 
+// Whether the quotes around the whole value are those of a list's only item.
+static bool is_quoted_item(const struct reader *r)
+{
+    return strchr(r->unquoted, ' ') != NULL && strpbrk(r->unquoted, ",\"") == NULL &&
+           config_lists_quoted(config_find_option(r->section, r->name));
+}
+
 static const char *final_value(struct reader *r)
 {
+    if (r->unquoted != NULL && is_quoted_item(r))
+        return arena_printf(r->l->arena, "\"%s\"", r->unquoted);
     if (r->unquoted != NULL && config_keeps_quotes(r->name))
         warn(r, r->origin, "the quotes are part of this value; remove them if it has none");
     else if (r->unquoted != NULL && !(is_command(r) && is_path_from_variable(r->unquoted)))

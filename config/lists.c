@@ -9,7 +9,8 @@
 
 enum items {
     WORDS,    /* the option's reader also splits at spaces */
-    NAMES,    /* or name=value pairs, without spaces in either */
+    QUOTED,   /* an item with a space is in quotes, and only stored calls are split at spaces */
+    NAMES,    /* names or name=value pairs, without spaces in either */
     POINTERS, /* each begins with a slash */
     PHRASES,
 };
@@ -36,12 +37,12 @@ static const struct list {
     {"source", "filter_values", PHRASES},
     {"source", "labels_from", NAMES},
     {"tool", "env", WORDS},
-    {"tool", "final_errors", WORDS},
+    {"tool", "final_errors", QUOTED},
     {"tool", "mask", POINTERS},
     {"tool", "oauth_scope", WORDS},
     {"tool", "result_headers", WORDS},
-    {"tool", "state_failed", WORDS},
-    {"tool", "state_succeeded", WORDS},
+    {"tool", "state_failed", QUOTED},
+    {"tool", "state_succeeded", QUOTED},
     {"topics", "settings", WORDS},
     {"worker", "env", WORDS},
     {"worker", "token", PHRASES},
@@ -61,11 +62,17 @@ bool config_lists_phrases(const struct option *o)
     return list != NULL && list->items == PHRASES;
 }
 
+bool config_lists_quoted(const struct option *o)
+{
+    const struct list *list = find(o);
+    return list != NULL && list->items == QUOTED;
+}
+
 /* Whether the `n` bytes of white space at `gap`, which follow other text, stand for a comma. */
 static bool separates(enum items items, const char *gap, size_t n)
 {
     char before = gap[-1], after = gap[n];
-    if (items == WORDS || before == ',' || after == ',' || after == '\0')
+    if (items == WORDS || items == QUOTED || before == ',' || after == ',' || after == '\0')
         return false;
     if (items == NAMES)
         return before != '=' && after != '=';
@@ -78,7 +85,7 @@ void config_normalize_list(const struct option *o, char *value)
     for (char *at = value; list != NULL && *(at += strcspn(at, WHITE_SPACE)) != '\0';) {
         size_t n = strspn(at, WHITE_SPACE);
         bool comma = at > value && separates(list->items, at, n);
-        if (list->items == WORDS || strspn(at, " \t") < n)
+        if (list->items == WORDS || list->items == QUOTED || strspn(at, " \t") < n)
             memset(at, ' ', n);
         if (comma)
             *at = ',';

@@ -104,6 +104,20 @@ static void check_reach(const struct tool_check *c)
         wrong(c, "key_field", "set either operation_argument or key_field, not both");
 }
 
+static void check_items(const struct tool_check *c, const char *option, const char *list)
+{
+    for (struct span item; config_next_item(&list, &item);) {
+        const char *text = arena_dup_text(c->l->arena, item);
+        bool is_valid = text[0] == '"' ? strchr(text + 1, '"') == text + item.n - 1
+                                       : strchr(text, ' ') == NULL;
+        if (!is_valid)
+            wrong(c, option,
+                  "%s has the item %.100s; put commas between items, and double quotes around an "
+                  "item that contains a space",
+                  option, text);
+    }
+}
+
 static void check_request(const struct tool_check *c)
 {
     const struct config_tool *t = c->t;
@@ -468,6 +482,9 @@ void config_check_tools(struct loading *l)
             continue; /* its code has yet to supply the other options */
         check_reach(&c);
         check_request(&c);
+        check_items(&c, "state_succeeded", t->state_succeeded);
+        check_items(&c, "state_failed", t->state_failed);
+        check_items(&c, "final_errors", t->final_errors);
         check_access(&c);
         check_key(&c);
         check_query(&c);

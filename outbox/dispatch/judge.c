@@ -19,11 +19,14 @@ bool judge_is_listed(const char *list, struct span word)
 {
     while (*list != '\0') {
         list += strspn(list, ", ");
-        struct span one = {.p = list, .n = strcspn(list, ", ")};
+        const char *close = *list == '"' ? strchr(list + 1, '"') : NULL;
+        // Only a call that was stored before 0.11.0 has a space between items.
+        struct span one = close != NULL ? (struct span){list + 1, (size_t)(close - list - 1)}
+                                        : (struct span){list, strcspn(list, ", ")};
         if (one.n > 0 && span_eq(one, word)) {
             return true;
         }
-        list += one.n;
+        list = close != NULL ? close + 1 : list + one.n;
     }
     return false;
 }

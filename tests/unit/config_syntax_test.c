@@ -77,6 +77,35 @@ static void values_and_warnings(void **state)
     }
 }
 
+static void a_state_with_a_space_needs_quotes(void **)
+{
+    static const char *const options[] = {"state_succeeded", "state_failed", "final_errors"};
+    static const char *const cases[][2] = {
+        {"a, \"b c\"", "a, \"b c\""},
+        {"\"a b\", \"c d\"", "\"a b\", \"c d\""},
+        {"\"a b\" ; comment", "\"a b\""},
+        {"'a b'", "\"a b\""},
+        {"'\"a b\"'", "\"a b\""},
+        {"\"a, b\"", "a, b"},
+        {"a,\n  b", "a, b"},
+        {"a, b c", nullptr},
+        {"a\tb", nullptr},
+        {"a\n  b", nullptr},
+        {"a, \"b, c\"", nullptr},
+        {"a, \"", nullptr},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases) * COUNT_OF(options); i++) {
+        const char *option = options[i / COUNT_OF(cases)], *const *c = cases[i % COUNT_OF(cases)];
+        struct text file CLEANUP(text_free) = TEXT_EMPTY, errors CLEANUP(text_free) = TEXT_EMPTY;
+        text_addf(&file, "[tool.t]\nurl = https://example.com\nstate = /s\n%s = %s", option, c[0]);
+        struct config *cfg CLEANUP(config_drop) = load(text_span(&file), &errors);
+        if (c[1] == nullptr)
+            assert_refused(text_span(&file), "put commas between items");
+        else
+            assert_string_equal(cfg != nullptr ? config_setting(cfg, "tool.t", option)->value : errors.p, c[1]);
+    }
+}
+
 static void units(void **state)
 {
     (void)state;
@@ -252,6 +281,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(values_and_warnings),
+        cmocka_unit_test(a_state_with_a_space_needs_quotes),
         cmocka_unit_test(units),
         cmocka_unit_test(long_values_survive_printing),
         cmocka_unit_test(encodings),

@@ -13,6 +13,7 @@
 #define STATE "\"state\":\"/status\""
 #define FOUND "\"state_succeeded\":\"found\""
 #define OK_FLAG "\"state\":\"/ok\",\"state_succeeded\":\"true\",\"state_failed\":\"false\""
+#define PHRASE STATE ",\"state_failed\":\"\\\"Processing Failed\\\", Returned\""
 #define KEY "\"capability\":\"idempotency_key\""
 #define PLAIN "Content-Type: text/plain"
 #define LATIN1 "Content-Type: application/json; charset=ISO-8859-1"
@@ -92,6 +93,10 @@ static void a_state_means_the_same_for_a_call_and_a_query(void **state)
         {STATE, "{\"status\":\"failed\"}", "failed_final"},
         {STATE, "{\"status\":\"requires_action\"}", "pending"},
         {STATE, "{\"status\":null}", "pending"},
+        {PHRASE, "{\"status\":\"Processing\"}", "pending"},
+        {PHRASE, "{\"status\":\"Processing Failed\"}", "failed_final"},
+        {PHRASE, "{\"status\":\"Returned\"}", "failed_final"},
+        {STATE ",\"state_failed\":\"stored earlier\"", "{\"status\":\"earlier\"}", "failed_final"},
         {OK_FLAG, "{\"ok\":true}", "succeeded"},
         {OK_FLAG, "{\"ok\":false}", "failed_final"},
         {"\"state\":\"/code\",\"state_succeeded\":\"0\"", "{\"code\":0}", "succeeded"},
