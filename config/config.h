@@ -120,6 +120,8 @@ const char *config_tool_header(const struct config_tool *tool, const char *name)
 /* The current credential, valid as long as the arena. Reads credential_file; while that is missing
  * or empty, returns the value read at start-up. */
 const char *config_tool_credential(const struct config_tool *tool, struct arena *arena);
+/* Why no request may be sent: credential_file has been empty since start-up. Otherwise NULL. */
+const char *config_tool_credential_problem(const struct config_tool *tool, struct arena *arena);
 /* How long a claim of this tool lasts. */
 int64_t config_tool_claim_ms(const struct config *cfg, const struct config_tool *tool);
 /* The longest that a shutdown waits for calls of these tools; at least pool.grace_ms. */

@@ -63,7 +63,7 @@ const char *config_secret_latest(struct arena *arena, const char *file)
         value = nullptr;
     pthread_mutex_lock(&latest_lock);
     struct latest_secret *s = latest_of(file);
-    bool warn = value == nullptr && !s->warned;
+    bool warn = value == nullptr && !s->warned, has_previous = s->value != nullptr;
     s->warned = value == nullptr;
     if (value != nullptr) {
         free(s->value);
@@ -79,8 +79,7 @@ const char *config_secret_latest(struct arena *arena, const char *file)
                 : "is missing, empty or not valid text";
         log_event(
             LOG_WARN, "config.warning",
-            LOG_TEXT("detail", arena_printf(arena, "%s %s, so its previous secret is still used",
-                                            file, problem)));
+            LOG_TEXT("detail", arena_printf(arena, "%s %s%s", file, problem, has_previous ? ", so its previous secret is still used" : "")));
     }
     return value;
 }

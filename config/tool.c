@@ -39,6 +39,19 @@ const char *config_tool_credential(const struct config_tool *tool, struct arena 
     return now != NULL ? now : tool->credential;
 }
 
+static bool is_blank(const char *text)
+{
+    return text[strspn(text, " ")] == '\0';
+}
+
+const char *config_tool_credential_problem(const struct config_tool *tool, struct arena *arena)
+{
+    bool is_empty = span_of(tool->credential_file).n > 0 && is_blank(tool->credential) &&
+                    is_blank(config_tool_credential(tool, arena));
+    return is_empty ? arena_printf(arena, "%s (credential_file) is empty", tool->credential_file)
+                    : NULL;
+}
+
 bool config_tool_succeeds_when_found(const struct config_tool *tool)
 {
     return tool->state[0] == '\0' && span_eq_text(span_of(tool->state_succeeded), "found");

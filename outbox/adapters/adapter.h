@@ -45,7 +45,7 @@ struct http_identities {
 struct http_header_list {
     struct http_header *headers; // with room for HTTP_HEADERS_MORE
     size_t n;
-    const char *no_token; // not NULL: why there is no access token; the request must not be sent
+    const char *no_token; // not NULL: why there is no credential; the request must not be sent
 };
 enum { HTTP_HEADERS_MORE = 4 + 16 }; // those of MCP, and arguments mirrored into headers
 struct http_header_list http_tool_headers(struct oauth *oauth, const struct config_tool *tool,

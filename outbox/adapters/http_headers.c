@@ -66,8 +66,8 @@ struct http_header_list http_tool_headers(struct oauth *oauth, const struct conf
                                : "*/*");
     add(&list, "User-Agent", "holdfast/" HOLDFAST_VERSION);
     add_identities(&list, tool, who, arena);
-    const char *why = NULL;
-    const char *credential = oauth_credential(oauth, tool, arena, &why);
+    const char *why = config_tool_credential_problem(tool, arena);
+    const char *credential = why == NULL ? oauth_credential(oauth, tool, arena, &why) : NULL;
     if (credential == NULL) {
         list.no_token = why;
     } else if (credential[0] != '\0') {

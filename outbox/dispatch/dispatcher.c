@@ -9,6 +9,17 @@
 
 enum { TAKEN_AT_ONCE = 256 };
 
+// Without its credential, a service could refuse the call for good.
+static void send_call(struct dispatch *d)
+{
+    const char *problem = config_tool_credential_problem(d->tool->config, d->arena);
+    if (problem != NULL) {
+        dispatch_not_sent(d, "unauthorized", problem);
+    } else {
+        adapter_of(d->tool->config)->send(d);
+    }
+}
+
 static void start_claimed(struct outbox *outbox)
 {
     void *taken[TAKEN_AT_ONCE];
@@ -17,7 +28,7 @@ static void start_claimed(struct outbox *outbox)
         for (size_t i = 0; i < n; i++) {
             struct dispatch *d = taken[i];
             if (policy_admit(d)) {
-                adapter_of(d->tool->config)->send(d);
+                send_call(d);
             }
         }
         http_client_poll(outbox->http, 0);

@@ -3,10 +3,13 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "net/http_exchange_int.h"
+#include "outbox/adapters/adapter.h"
 #include "outbox/reconcile/reconcile_int.h"
 #include "schemas/protect/tool_key.h"
 
@@ -371,6 +374,22 @@ static void only_the_tools_origin_is_polled(void **state)
     assert_null(query_url(&section, &row, arena));
 }
 
+static void no_request_goes_out_before_the_credential_file_is_filled(void **)
+{
+    int fd = memfd_create("credential", 0);
+    section.credential_file = arena_printf(arena, "/proc/self/fd/%d", fd);
+    section.credential = section.credential_prefix = section.oauth_token_url = "";
+    section.credential_header = "Api-Key";
+    const struct http_identities nobody = {};
+    assert_non_null(strstr(http_tool_headers(nullptr, &section, &nobody, arena).no_token,
+                           "(credential_file) is empty"));
+    assert_int_equal(write(fd, "t-1\n", 4), 4);
+    struct http_header_list list = http_tool_headers(nullptr, &section, &nobody, arena);
+    close(fd);
+    assert_null(list.no_token);
+    assert_string_equal(list.headers[list.n - 1].value, "t-1");
+}
+
 static int begin(void **state)
 {
     (void)state;
@@ -405,6 +424,7 @@ int main(void)
         TEST(named_statuses_mean_success),
         TEST(a_finished_job_may_have_no_document),
         TEST(only_the_tools_origin_is_polled),
+        TEST(no_request_goes_out_before_the_credential_file_is_filled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

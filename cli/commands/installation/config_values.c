@@ -1,4 +1,4 @@
-/* Checks JSON values and time zones for `holdfast config check`. */
+/* Checks JSON values, time zones and credential files for `holdfast config check`. */
 #include "cli/commands/installation/config_values.h"
 
 #include <string.h>
@@ -64,6 +64,16 @@ static bool check_template(const char *section, const char *option, const char *
     return false;
 }
 
+static bool check_credential(const char *section, const struct config_tool *tool,
+                             struct arena *arena)
+{
+    const char *problem = config_tool_credential_problem(tool, arena);
+    if (problem != NULL)
+        say_error("write the credential into the file; the tool's calls wait until then", "%s: %s",
+                  section, problem);
+    return problem == NULL;
+}
+
 bool config_values_hold(const struct config *cfg)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
@@ -77,6 +87,7 @@ bool config_values_hold(const struct config *cfg)
     for (size_t i = 0; i < cfg->n_tools; i++) {
         const struct config_tool *t = &cfg->tools[i];
         const char *section = arena_printf(arena, "tool.%s", t->name);
+        hold &= check_credential(section, t, arena);
         hold &= check_json(section, "result_schema", t->result_schema, arena);
         hold &= check_template(section, "compensate_request", t->compensate_request, arena);
         hold &= check_template(section, "remote_cancel_request", t->remote_cancel_request, arena);
