@@ -38,7 +38,7 @@ static size_t skip_secret(struct span text, size_t at, const char *secret)
 
 struct span redact(struct span text, const char *secret, struct arena *arena)
 {
-    static const char mask[REDACT_MIN_BYTES + 1] = "[masked]";
+    static const char mask[REDACT_MIN_BYTES + 1] = REDACT_MASK;
     if (secret == NULL || strlen(secret) < REDACT_MIN_BYTES)
         return text;
     char *copy = NULL;

@@ -5,6 +5,8 @@
 #include "base/arena.h"
 #include "base/span.h"
 
+#define REDACT_MASK "[masked]"
+
 /* A shorter secret is left alone, because it would also match ordinary data. */
 enum { REDACT_MIN_BYTES = 8 };
 

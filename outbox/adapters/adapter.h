@@ -51,6 +51,10 @@ enum { HTTP_HEADERS_MORE = 4 + 16 }; // those of MCP, and arguments mirrored int
 struct http_header_list http_tool_headers(struct oauth *oauth, const struct config_tool *tool,
                                           const struct http_identities *who, struct arena *arena);
 
+// The request's URL with its credential in place of each mask. The ledger has a poll_url only so.
+const char *http_tool_unmasked_url(const struct config_tool *tool,
+                                   const struct http_request *request, struct arena *arena);
+
 // http_client_start with the tool's certificates, proxy and address policy.
 MUST_CHECK enum outcome http_tool_start(struct http_client *client, const struct config_tool *tool,
                                         const struct http_request *request, http_done_fn *done,

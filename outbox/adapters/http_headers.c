@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "base/redact.h"
+#include "base/url.h"
 
 enum { HEADERS_OF_OURS = 12 };
 
@@ -99,6 +100,20 @@ static const char *secret_of(const struct config_tool *tool, const struct http_r
         return strlen(own) >= REDACT_MIN_BYTES ? own : whole;
     }
     return NULL;
+}
+
+const char *http_tool_unmasked_url(const struct config_tool *tool,
+                                   const struct http_request *request, struct arena *arena)
+{
+    const char *secret = secret_of(tool, request), *rest = request->url;
+    struct text url CLEANUP(text_free) = TEXT_EMPTY;
+    for (const char *mask; secret != NULL && (mask = strstr(rest, REDACT_MASK)) != NULL;) {
+        text_add(&url, rest, (size_t)(mask - rest));
+        url_add_escaped(&url, span_of(secret));
+        rest = mask + strlen(REDACT_MASK);
+    }
+    text_add_str(&url, rest);
+    return arena_dup_text(arena, text_span(&url));
 }
 
 enum outcome http_tool_start(struct http_client *client, const struct config_tool *tool,

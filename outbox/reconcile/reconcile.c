@@ -150,7 +150,7 @@ static void ask(struct reconciler *r, struct question *q)
         return;
     }
     int64_t claim_ms = r->outbox->config->dispatch.claim_ttl_ms;
-    const struct http_request request = {
+    struct http_request request = {
         .method = "GET",
         .url = url,
         .headers = list.headers,
@@ -162,6 +162,7 @@ static void ask(struct reconciler *r, struct question *q)
         .late_after_us = q->until_us,
         .max_response_bytes = judge_envelope_bytes(tool),
     };
+    request.url = http_tool_unmasked_url(tool, &request, q->arena);
     if (http_tool_start(r->http, tool, &request, on_answer, q) != OUTCOME_OK) {
         not_asked(q, "the tool's query_url or headers cannot be used");
     }

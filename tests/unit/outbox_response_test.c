@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "base/redact.h"
 #include "net/http_exchange_int.h"
 #include "outbox/adapters/adapter.h"
 #include "outbox/reconcile/reconcile_int.h"
@@ -374,6 +375,24 @@ static void only_the_tools_origin_is_polled(void **state)
     assert_null(query_url(&section, &row, arena));
 }
 
+static void a_poll_has_the_key_that_the_ledger_lacks(void **)
+{
+    const char *key = "key/0123456789";
+    struct span head = redact(SPAN_LIT("Location: /j/key%2F0123456789?k=key/0123456789&n=1"), key, arena);
+    struct dispatch d =
+        CALL(.options = "\"poll_header\":\"Location\"", .status = 202, .head = head.p);
+    assert_span(d.poll_url, "https://cloud.example/j/[masked]?k=[masked]&n=1");
+    section.credential_header = "Authorization";
+    section.credential_prefix = "Bearer ";
+    const struct http_header header = {"Authorization", arena_printf(arena, "Bearer %s", key)};
+    const struct http_request poll = {
+        .url = query_url(&section, &(struct ledger_question){.poll_url = d.poll_url}, arena),
+        .headers = &header,
+        .headers_n = 1};
+    assert_string_equal(http_tool_unmasked_url(&section, &poll, arena),
+                        "https://cloud.example/j/key%2F0123456789?k=key%2F0123456789&n=1");
+}
+
 static void no_request_goes_out_before_the_credential_file_is_filled(void **)
 {
     int fd = memfd_create("credential", 0);
@@ -424,6 +443,7 @@ int main(void)
         TEST(named_statuses_mean_success),
         TEST(a_finished_job_may_have_no_document),
         TEST(only_the_tools_origin_is_polled),
+        TEST(a_poll_has_the_key_that_the_ledger_lacks),
         TEST(no_request_goes_out_before_the_credential_file_is_filled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
