@@ -229,8 +229,11 @@ static void begin_setting(struct reader *r, const char *name, char *value)
 
 static void read_line(struct reader *r, char *raw)
 {
-    if (span_starts_with(span_of(raw), SPAN_LIT(BYTE_ORDER_MARK))) // of a file that was appended
+    if (span_starts_with(span_of(raw), SPAN_LIT(BYTE_ORDER_MARK))) {
         raw += strlen(BYTE_ORDER_MARK);
+        text_addf(&r->l->cfg->origins->warnings,
+                  "%s: ignored a byte-order mark (U+FEFF), as joining files leaves one\n", here(r));
+    }
     char *line = trim(raw);
     if (line[0] == '\0' || line[0] == ';' || line[0] == '#')
         return;

@@ -79,7 +79,9 @@ const char *config_secret_latest(struct arena *arena, const char *file)
                 : "is missing, empty or not valid text";
         log_event(
             LOG_WARN, "config.warning",
-            LOG_TEXT("detail", arena_printf(arena, "%s %s%s", file, problem, has_previous ? ", so its previous secret is still used" : "")));
+            LOG_TEXT("detail",
+                     arena_printf(arena, "%s %s%s", file, problem,
+                                  has_previous ? ", so its previous secret is still used" : "")));
     }
     return value;
 }

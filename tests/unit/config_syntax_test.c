@@ -102,7 +102,8 @@ static void a_state_with_a_space_needs_quotes(void **)
         if (c[1] == nullptr)
             assert_refused(text_span(&file), "put commas between items");
         else
-            assert_string_equal(cfg != nullptr ? config_setting(cfg, "tool.t", option)->value : errors.p, c[1]);
+            assert_string_equal(
+                cfg != nullptr ? config_setting(cfg, "tool.t", option)->value : errors.p, c[1]);
     }
 }
 
@@ -155,6 +156,8 @@ static void encodings(void **state)
         struct config *cfg CLEANUP(config_drop) = load(files[i], &errors);
         assert_non_null(cfg);
         assert_string_equal(cfg->pod.name, "ü");
+        assert_int_equal(strstr(config_warnings(cfg), ":2: ignored a byte-order mark") != NULL,
+                         i == 0);
     }
     assert_refused(SPAN_LIT("[pod]\nname = \xFC"), ":2: the file has bytes that are not UTF-8");
     assert_refused(SPAN_LIT("[tool.\xFC]"), ":1: the file has bytes that are not UTF-8");
