@@ -77,20 +77,20 @@ bool unescape(struct span text, enum escape kind, struct text *out)
     } kinds[] = {[ESCAPE_BACKSLASH] = {'\\', read_backslash},
                  [ESCAPE_XML] = {'&', read_reference},
                  [ESCAPE_URL] = {'%', read_percent}};
-    if (text.n == 0 || memchr(text.p, kinds[kind].first, text.n) == nullptr)
-        return false;
     bool found = false;
+    size_t copied = 0;
     for (size_t i = 0; i < text.n; i++) {
-        size_t n = 0;
-        if (text.p[i] == kinds[kind].first) {
-            char rest[LONGEST_ESCAPE + 1] = {};
-            memcpy(rest, text.p + i + 1, MIN(text.n - i - 1, LONGEST_ESCAPE));
-            n = kinds[kind].read(rest, out);
-        }
-        if (n == 0)
-            text_add_char(out, text.p[i]);
+        if (text.p[i] != kinds[kind].first)
+            continue;
+        text_add(out, text.p + copied, i - copied);
+        char rest[LONGEST_ESCAPE + 1] = {};
+        memcpy(rest, text.p + i + 1, MIN(text.n - i - 1, LONGEST_ESCAPE));
+        size_t n = kinds[kind].read(rest, out);
+        copied = n > 0 ? i + 1 + n : i;
         found |= n > 0;
         i += n;
     }
+    if (found)
+        text_add(out, text.p + copied, text.n - copied);
     return found;
 }

@@ -80,7 +80,7 @@ static void utf16_free(struct utf16 *s)
 
 static struct utf16 utf16_of(struct span text)
 {
-    CHECK(text.n < INT32_MAX);
+    CHECK(text.n < INT32_MAX / 32); // a normal form can be 18 times as long
     UErrorCode status = U_ZERO_ERROR;
     struct utf16 s = {.units = memory_new(text.n + 1, sizeof(UChar))};
     u_strFromUTF8WithSub(s.units, (int32_t)text.n + 1, &s.n, text.p, (int32_t)text.n, REPLACEMENT,
@@ -91,12 +91,15 @@ static struct utf16 utf16_of(struct span text)
 
 static void normalize(struct utf16 *s, const UNormalizer2 *(*instance)(UErrorCode *))
 {
-    UErrorCode status = U_ZERO_ERROR, measuring = U_ZERO_ERROR;
-    const UNormalizer2 *form = instance(&status);
-    CHECK(U_SUCCESS(status));
-    int32_t n = unorm2_normalize(form, s->units, s->n, nullptr, 0, &measuring);
-    UChar *units = memory_new((size_t)n + 1, sizeof *units);
-    unorm2_normalize(form, s->units, s->n, units, n + 1, &status);
+    UChar *units = nullptr;
+    int32_t n = s->n + (s->n / 2); // usually enough; otherwise ICU returns the length
+    UErrorCode status;
+    do {
+        status = U_ZERO_ERROR;
+        units = memory_resize(units, (size_t)n + 1, sizeof *units);
+        const UNormalizer2 *form = instance(&status);
+        n = unorm2_normalize(form, s->units, s->n, units, n + 1, &status);
+    } while (status == U_BUFFER_OVERFLOW_ERROR);
     CHECK(U_SUCCESS(status));
     free(s->units);
     *s = (struct utf16){units, n};
@@ -108,7 +111,9 @@ static void remove_accents(struct utf16 *s)
     normalize(s, unorm2_getNFDInstance);
     int32_t kept = 0;
     for (int32_t i = 0; i < s->n; i++)
-        if (u_charType(s->units[i]) != U_NON_SPACING_MARK)
+        if (s->units[i] < 0x80)
+            s->units[kept++] = s->units[i];
+        else if (u_charType(s->units[i]) != U_NON_SPACING_MARK)
             s->units[kept++] = u_hasBinaryProperty(s->units[i], UCHAR_DASH) ? u'-' : s->units[i];
     s->n = kept;
 }

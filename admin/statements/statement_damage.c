@@ -62,7 +62,7 @@ static bool ends_with(struct span text, const char *end)
 
 static bool contains(struct span text, const char *part)
 {
-    return text.n > 0 && memmem(text.p, text.n, part, strlen(part)) != NULL;
+    return !span_is_null(text) && memmem(text.p, text.n, part, strlen(part)) != NULL;
 }
 
 // U+FFFD, or UTF-8 that was read as Windows-1252 or Mac Roman and saved again.

@@ -2,14 +2,21 @@
 // other text in many ways, and editing can move a cell, so no separator or column is assumed.
 #include "admin/statements/statement_match_int.h"
 
+#include <limits.h>
+
 #include "base/unescape.h"
 
-enum { MAX_ESCAPE_LEVELS = 3 }; // for example a URL in a JSON text in a JSON row
+enum {
+    MAX_ESCAPE_LEVELS = 3,         // for example a URL in a JSON text in a JSON row
+    MAX_READINGS = 1 + 3 + 9 + 27, // with each kind of escape at each level
+};
+static_assert(ESCAPE_KINDS == 3);
 
 struct search {
     const struct matcher *matcher;
     struct candidate *candidates;
     struct sorted ids; // of the absent ones, in the form UNICODE_PLAIN
+    bool begins_id[UCHAR_MAX + 1];
     size_t line;
     size_t lossy_line; // the first with lost letters, or 0
 };
@@ -62,19 +69,43 @@ static void search_text(const struct search *s, struct span text)
     struct text plain CLEANUP(text_free) = TEXT_EMPTY;
     unicode_normalize(text, UNICODE_PLAIN, &plain);
     for (size_t at = 0; at < plain.n; at++)
-        doubt_prefixes(s, (struct span){plain.p + at, plain.n - at});
+        if (s->begins_id[(unsigned char)plain.p[at]])
+            doubt_prefixes(s, (struct span){plain.p + at, plain.n - at});
+}
+
+// A row as it is, and with its escapes undone in every order.
+struct readings {
+    struct text texts[MAX_READINGS];
+    size_t n;
+};
+
+static void add_reading(struct readings *r, struct span outer, enum escape kind)
+{
+    struct text inner CLEANUP(text_free) = TEXT_EMPTY;
+    if (!unescape(outer, kind, &inner))
+        return;
+    for (size_t i = 0; i < r->n; i++)
+        if (span_eq(text_span(&r->texts[i]), text_span(&inner)))
+            return;
+    r->texts[r->n++] = inner;
+    inner = TEXT_EMPTY;
 }
 
 // Every level is searched, because an identifier may itself contain what looks like an escape.
-static void search_decoded(struct search *s, struct span text, int levels)
+static void search_row(struct search *s, const struct statement_row *row)
 {
-    search_text(s, text);
-    if (s->lossy_line == 0 && statement_has_lost_letters(text))
-        s->lossy_line = s->line;
-    for (enum escape kind = 0; levels > 0 && kind < ESCAPE_KINDS; kind++) {
-        struct text inner CLEANUP(text_free) = TEXT_EMPTY;
-        if (unescape(text, kind, &inner))
-            search_decoded(s, text_span(&inner), levels - 1);
+    struct readings r = {.n = 1};
+    text_add_span(&r.texts[0], row->text);
+    for (size_t level = 0, i = 0; level < MAX_ESCAPE_LEVELS; level++)
+        for (size_t end = r.n; i < end; i++)
+            for (enum escape kind = 0; kind < ESCAPE_KINDS; kind++)
+                add_reading(&r, text_span(&r.texts[i]), kind);
+    s->line = row->line;
+    for (size_t i = 0; i < r.n; i++) {
+        search_text(s, text_span(&r.texts[i]));
+        if (s->lossy_line == 0 && statement_has_lost_letters(text_span(&r.texts[i])))
+            s->lossy_line = s->line;
+        text_free(&r.texts[i]);
     }
 }
 
@@ -120,11 +151,11 @@ void statement_find_mentions(const struct matcher *m, struct candidate *candidat
     if (s.ids.n == 0)
         return;
     sorted_finish(&s.ids);
+    for (size_t i = 0; i < s.ids.n; i++)
+        s.begins_id[(unsigned char)s.ids.entries[i].key.p[0]] = true;
     search_lines(&s, m->statement->text);
-    for (size_t i = 0; i < m->statement->n; i++) {
-        s.line = m->statement->rows[i].line;
-        search_decoded(&s, m->statement->rows[i].text, MAX_ESCAPE_LEVELS);
-    }
+    for (size_t i = 0; i < m->statement->n; i++)
+        search_row(&s, &m->statement->rows[i]);
     if (s.lossy_line > 0)
         doubt_lost_letters(&s, scratch);
 }

@@ -308,6 +308,7 @@ static void names_and_values_ignore_case(void **)
 {
     assert_true(statement_same_name(SPAN_LIT("GRÖSSE (kg)"), SPAN_LIT("gro\u0308ße\u00A0kg")));
     assert_true(statement_same_value(SPAN_LIT("ΕΞΌΦΛΗΣΗΣ"), SPAN_LIT("εξόφλησης")));
+    assert_true(statement_same_value(SPAN_LIT("ﬃ"), SPAN_LIT("FFI")));
     assert_false(statement_same_value(SPAN_LIT("payé"), SPAN_LIT("paye")));
     assert_false(statement_same_value(SPAN_LIT("-1"), SPAN_LIT("1")));
 }

@@ -378,7 +378,8 @@ static void only_the_tools_origin_is_polled(void **state)
 static void a_poll_has_the_key_that_the_ledger_lacks(void **)
 {
     const char *key = "key/0123456789";
-    struct span head = redact(SPAN_LIT("Location: /j/key%2F0123456789?k=key/0123456789&n=1"), key, arena);
+    struct span head =
+        redact(SPAN_LIT("Location: /j/key%2F0123456789?k=key/0123456789&n=1"), key, arena);
     struct dispatch d =
         CALL(.options = "\"poll_header\":\"Location\"", .status = 202, .head = head.p);
     assert_span(d.poll_url, "https://cloud.example/j/[masked]?k=[masked]&n=1");
