@@ -14,7 +14,7 @@ static const struct db_param resolve_params[] = {ACT_NAMED, ACT("verdict", verdi
                                                  ACT("remote_ids", remote_id),
                                                  ACT("results", result), ACT("evidence", evidence)};
 static const struct db_column resolve_columns[] = {ANSWER(outcome), ANSWER(run_id), ANSWER(status),
-                                                   ANSWER(revision)};
+                                                   ANSWER(revision), ANSWER(detail)};
 const struct db_call op_resolve = DB_CALL("resolve", resolve_params, resolve_columns, 0);
 
 static const struct db_param cancel_params[] = {ACT_NAMED, ACT("evidence", evidence)};

@@ -32,6 +32,8 @@ BEGIN
         WHEN @schema@.rolling_back(o.run_id) THEN 'its run is being rolled back'
         WHEN o.compensates IS NOT NULL THEN 'it is a compensation; holdfast op undone records that an effect is gone'
         WHEN v_later IS NOT NULL THEN v_later || ' has replaced it'
+        WHEN p_verdict = 'failed_final' AND @schema@.is_lingering(o.operation_id)
+            THEN 'an attempt is still executing; wait for it, or stop its worker'
         WHEN v_before = 'failed_final' AND p_verdict = 'failed_final' THEN 'it is already recorded as failed'
         WHEN v_before = 'succeeded' AND NOT @schema@.effect_remains(o) THEN 'its effect is undone, or is about to be' END;
 END $$;

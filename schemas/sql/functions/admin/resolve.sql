@@ -1,10 +1,11 @@
 -- resolve(p_operation_ids[], p_revisions[], p_verdict[], p_who[], p_why[], p_remote_ids[], p_results[], p_evidence[])
---                                     → item, outcome, run_id, woke, epoch, status, revision          interface; operator
+--                                     → item, outcome, run_id, woke, epoch, status, revision, detail  interface; operator
 -- A person's decision about an operation in doubt, with the evidence it rests on. It counts only for the state that the
 -- person looked at (p_revisions); queries of it meanwhile do not change that.
 --
 -- Outcomes: resolved (asked again by the same person: the same); stale (it went on since); not_allowed (it was not sent, or
---           is being sent: nothing is in doubt); missing; contradiction (the settled operation denies it: kept, published
+--           is being sent: nothing is in doubt; or, with detail, it cannot have failed while its function executes);
+--           missing; contradiction (the settled operation denies it: kept, published
 --           once, nothing changes).
 -- woke: the run became ready: send the hint. A fact that arrives later and denies it is a contradiction, too.
 -- Errors: 22023, also without who, why, evidence or a verdict (succeeded, failed_final); 25001; 54000.
@@ -13,7 +14,8 @@
 CREATE OR REPLACE FUNCTION @iface@.resolve(
     p_operation_ids text[], p_revisions bigint[], p_verdict text[], p_who text[], p_why text[], p_remote_ids text[],
     p_results jsonb[], p_evidence jsonb[])
-RETURNS TABLE (item integer, outcome text, run_id uuid, woke boolean, epoch bigint, status text, revision bigint)
+RETURNS TABLE (item integer, outcome text, run_id uuid, woke boolean, epoch bigint, status text, revision bigint,
+    detail text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -44,6 +46,7 @@ BEGIN
                     OR (i.verdict = 'failed_final' AND o.status = 'succeeded') THEN 'contradiction'
                WHEN o.revision IS DISTINCT FROM i.revision OR o.status IN ('succeeded', 'failed_final', 'cancelled') THEN 'stale'
                WHEN o.status <> 'unknown' OR o.attempts = o.attempts_not_sent THEN 'not_allowed'
+               WHEN i.verdict = 'failed_final' AND @schema@.is_lingering(o.operation_id) THEN 'executing'
                ELSE 'apply' END ORDER BY i.ord)
       INTO v_outcomes
       FROM unnest(p_operation_ids, p_revisions, p_verdict, p_who) WITH ORDINALITY AS i(operation_id, revision, verdict, who, ord)
@@ -74,11 +77,13 @@ BEGIN
                  WHERE i.outcome = 'apply');
 
     RETURN QUERY
-    SELECT i.ord::integer, CASE i.outcome WHEN 'apply' THEN 'resolved' ELSE i.outcome END, o.run_id,
+    SELECT i.ord::integer, CASE i.outcome WHEN 'apply' THEN 'resolved' WHEN 'executing' THEN 'not_allowed'
+                                         ELSE i.outcome END, o.run_id,
            CASE i.outcome WHEN 'apply' THEN o.run_id = ANY (v_woken)
                 WHEN 'resolved' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id OFFSET 0)
                 ELSE false END,
-           l.epoch, o.status, o.revision
+           l.epoch, o.status, o.revision,
+           CASE i.outcome WHEN 'executing' THEN 'an attempt is still executing; wait for it, or stop its worker' END
       FROM unnest(p_operation_ids, v_outcomes) WITH ORDINALITY AS i(operation_id, outcome, ord)
       LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
       LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id
