@@ -31,6 +31,7 @@ const EVIDENCE = {
   response: "Response received",
   unknown: "Outcome unknown",
   expired: "No response before the claim expired",
+  run_cancelled: "The run was cancelled, so the call was not sent again",
   abandoned: "The tool function did not return, and is no longer waited for",
   late: "Response arrived late",
   query: "Status queried",

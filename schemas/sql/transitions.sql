@@ -86,6 +86,7 @@ INSERT INTO @schema@.operation_transition (from_status, verb, to_status, authori
     ('prepared',    'admin_decide_approval', 'succeeded',    'operator'), -- a held call adopts an earlier effect
     ('prepared',    'sweep',            'failed_final', 'control'),    -- not approved in time
     ('unknown',     'sweep',            'failed_final', 'control'),    -- unsent
+    ('unknown',     'followups_apply',  'failed_final', 'control'),    -- safe_to_repeat, of a run that any verb cancels
     ('prepared',    'cancel_operation', 'cancelled',    'operator'),
     ('unknown',     'cancel_operation', 'cancelled',    'operator');
 

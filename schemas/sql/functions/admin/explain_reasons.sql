@@ -104,6 +104,7 @@ BEGIN
         WHEN 'cancels_remotely' THEN v_doubt || 'a separate operation asks the service to cancel it'
         WHEN 'compensates_if_executed' THEN v_doubt || 'if it succeeded, a separate operation compensates it'
         WHEN 'left_to_operator' THEN v_doubt || 'no tool is declared to undo it, so an operator must decide'
+        WHEN 'is_not_resent' THEN 'the call may have been executed; its attempt may finish, but it is not sent again'
         WHEN 'finishes' THEN 'the call may have been executed and is allowed to finish; its outcome will be recorded'
         -- A refused erasure.
         WHEN 'no_such_task' THEN 'tenant %s has no such task'

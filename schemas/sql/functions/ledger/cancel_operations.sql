@@ -55,5 +55,6 @@ SELECT @schema@.reason(CASE
     WHEN @schema@.undo_of(o.declaration) = 'remote_cancel' THEN 'cancels_remotely'
     WHEN @schema@.undo_of(o.declaration) = 'compensate' THEN 'compensates_if_executed'
     WHEN @schema@.policy_of(o.declaration) <> 'finish' THEN 'left_to_operator'
+    WHEN o.capability = 'safe_to_repeat' AND NOT o.detached AND o.running_until IS NULL THEN 'is_not_resent'
     ELSE 'finishes' END)
 $$;

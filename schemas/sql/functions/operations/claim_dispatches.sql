@@ -3,7 +3,7 @@
 -- claim_operations (p_which 'new') and claim_unknown ('again'): one way to lock, to answer a token that is asked again, and to
 -- share out what a tool may be given. They differ in what may be claimed.
 -- Locks: token (advisory), gate (shared), tool_limits and operations (SKIP LOCKED); rarely those of
---        review_claimed_calls().
+--        review_claimed_calls() and withhold_called_off().
 CREATE OR REPLACE FUNCTION @schema@.claim_dispatches(p_verb text, p_which text, p_owner text, p_token uuid, p_limit integer,
     p_ttl_ms bigint, p_tools text[], p_operation_ids text[], p_careful boolean)
 RETURNS TABLE (
@@ -59,6 +59,9 @@ BEGIN
         SELECT array_agg(l.operation_id) INTO v_locked FROM (
             SELECT o.operation_id FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_operation_ids)
              ORDER BY o.operation_id FOR NO KEY UPDATE SKIP LOCKED) l;
+    END IF;
+    IF p_which = 'again' AND v_locked <> '{}' THEN
+        PERFORM @schema@.withhold_called_off(v_locked);
     END IF;
     IF v_locked <> '{}' AND EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = ANY (v_tools)) THEN
         PERFORM @schema@.review_claimed_calls(v_locked, p_careful);

@@ -8,7 +8,7 @@
 -- it is asked first: not before a query of the latest attempt has been answered (record_query), and not during one.
 --
 -- Parameters, answer and errors as claim_operations. A terminal run is no obstacle: its effect in doubt is to be
--- settled all the same, and a same-key retry cannot make a second one.
+-- settled all the same, and a same-key retry cannot make a second one. The exception is in called_off_calls.sql.
 --
 -- Outcomes: claimed, gate_closed, token_used; and for named ones busy, terminal (settled), not_ready (back-off,
 --           another tool, not asked first, its tool's limit, or it was not sent yet: claim_operations), not_allowed, missing;

@@ -80,6 +80,7 @@ BEGIN
         PERFORM @schema@.emit_operations(t, v_told, array_fill('operation.unknown'::text, ARRAY[cardinality(v_told)]),
                                          array_fill('{"why": "expired"}'::jsonb, ARRAY[cardinality(v_told)]));
     END IF;
+    PERFORM @schema@.fail_called_off(t, p_ids);
     RETURN v_tools;
 END
 $$;

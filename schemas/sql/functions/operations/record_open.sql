@@ -141,6 +141,7 @@ BEGIN
       LEFT JOIN @schema@.worker_leases l ON l.run_id = ANY (ARRAY[o.run_id])
      WHERE i.outcome <> 'recorded'
      ORDER BY i.ord;
+    PERFORM @schema@.fail_called_off(t, p_operation_ids);
     PERFORM @schema@.refuse_operations(t, p_verb, p_operation_ids, p_owners, v_outcomes);
 
     RETURN QUERY

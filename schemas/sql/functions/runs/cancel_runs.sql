@@ -43,6 +43,9 @@ BEGIN
     WHERE o.run_id = ANY (h.run_ids) AND o.status IN ('dispatching', 'unknown') AND o.compensates IS NULL
       AND CASE @schema@.undo_of(o.declaration) WHEN 'remote_cancel' THEN true
                WHEN 'compensate' THEN NOT EXISTS (SELECT FROM @schema@.call_undo(o)) END; -- new code may have added one
+    PERFORM @schema@.fail_called_off(p_t, array_agg(o.operation_id)) FROM @schema@.tool_operations o
+    WHERE o.run_id = ANY (h.run_ids) AND o.capability = 'safe_to_repeat' AND o.status || '' = 'unknown'
+    HAVING count(*) > 0;
     UPDATE @schema@.run_data d SET failure = u.detail
     FROM unnest(h.run_ids, h.details) AS u(run_id, detail) WHERE d.run_id = ANY (ARRAY[u.run_id]);
 
