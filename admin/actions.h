@@ -31,9 +31,10 @@ const struct json_value *admin_audit_target(struct admin *a, const struct json_v
 struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, const char *dedup,
                                           bool check_order, int64_t deadline_us);
 
-enum bulk_action { BULK_CANCEL, BULK_RETRY, BULK_SKIP };
-// Cancels, retries or skips one page of runs. `request` has filter, and optionally dry_run, limit,
-// cursor, resume and fresh. After an error, some of its runs may have been changed.
+enum bulk_action { BULK_CANCEL, BULK_RETRY, BULK_SKIP, BULK_ROLLBACK };
+// Cancels, retries or skips one page of runs, or decides their blocked rollbacks. `request` has
+// filter, and optionally dry_run, limit, cursor, resume, fresh and keep. After an error, some of
+// its runs may have been changed.
 struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk_action action,
                               const struct json_value *request);
 // {"candidates", "next_cursor"}: the IDs of up to 100,000 runs that the request may select, in the

@@ -17,6 +17,7 @@ int command_wait(struct invocation *inv);
 int command_bulk_retry(struct invocation *inv);
 int command_bulk_cancel(struct invocation *inv);
 int command_bulk_skip(struct invocation *inv);
+int command_bulk_rollback(struct invocation *inv);
 int command_skip(struct invocation *inv);
 int command_entity_show(struct invocation *inv);
 int command_entity_list(struct invocation *inv);

@@ -29,6 +29,7 @@
     {"since", 0, "TIME", "created at or after TIME: RFC 3339, or an age such as 15m, 2h or 7d"}, \
     {"until", 0, "TIME", "created before TIME"}, \
     {"ended-since", 0, "TIME", "ended at or after TIME"}, \
+    {"rollback-blocked", 0, NULL, "only runs whose rollback is blocked by a call without an undo"}, \
     {"rolled-back", 0, NULL, "only runs that were rolled back, or whose child was"}
 #define OPTIONS_FILTER \
     {"status", 0, "STATUS", "pending, running, succeeded, failed or cancelled"}, OPTIONS_RUNS, \
@@ -55,6 +56,7 @@
 #define OPTIONS_OVERRIDE \
     OPTIONS_LIMIT("this tenant (default: all tenants, or default with --key)"), \
     {"total", 0, NULL, "the total of a tool that also has a budget for each key"}
+#define OPTION_KEEP {"keep", 0, NULL, "end a blocked rollback, and keep the effects that it has not undone"}
 #define OPTION_DIGEST {"digest", 0, "DIGEST", "the digest of the request that you reviewed"}
 #define OPTION_LATEST {"latest", 0, NULL, "hide runs that a retry or resubmission has replaced"}
 #define OPTION_EXPECT {"expect", 0, "CODE", "act only if the selection is that of the dry run that printed CODE"}
@@ -267,13 +269,15 @@ const struct command command_table[] = {
      "undo the effects of a finished task (operator)",
      "The pods send the undos and compensations of the task and its children, one at a time and\n"
      "newest first. A call that has neither is kept. The rollback waits for unknown calls, and\n"
-     "for an undo or compensation that failed. Needs --reason.",
-     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
+     "for an undo or compensation that failed. If a call without an undo has blocked an automatic\n"
+     "rollback, this command lets it go on. Needs --reason.",
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY, OPTION_KEEP,
              {"resend", 0, NULL, "send a failed compensation again, and continue the rollback"},
              {"dry-run", 0, NULL, "only list the calls"}),
      EXAMPLES_AND_JSON(
          {"holdfast rollback order-7 --dry-run", "preview"},
-         {"holdfast rollback order-7 --reason 'out of stock'", "start the rollback"})},
+         {"holdfast rollback order-7 --reason 'out of stock'", "start the rollback"},
+         {"holdfast rollback order-8 --keep --reason shipped", "send no refund"})},
     {"retry", "TASK|RUN", 1, 1, command_retry, "retry a task that has ended, or waits after an error",
      "The results of successful tool calls are reused. A new call is held while an earlier effect\n"
      "stands that the retry has not reached; --dry-run lists those effects. A retry is refused\n"
@@ -385,6 +389,13 @@ const struct command command_table[] = {
      "after an error. Needs --reason.", OPTIONS(OPTIONS_BULK),
      EXAMPLES_AND_JSON({"holdfast bulk skip --key orders --reason 'table reloaded'",
                         "give up on a failed batch"})},
+    {"bulk rollback", "", 0, 0, command_bulk_rollback,
+     "decide the blocked rollbacks that match a filter (operator)",
+     "Only runs whose automatic rollback is blocked by a call without an undo match. Their undos\n"
+     "are sent, unless you pass --keep. Needs --reason.",
+     OPTIONS(OPTIONS_BULK, OPTION_KEEP),
+     EXAMPLES_AND_JSON({"holdfast bulk rollback --handler order --keep --reason shipped",
+                        "refund none of the shipped orders"})},
     {"handler pause", "NAME", 1, 1, command_handler_pause, "pause a handler on all pods (operator)",
      "Running handlers finish. Submissions are still accepted and wait in the queue. Needs "
      "--reason.",

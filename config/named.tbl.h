@@ -152,6 +152,8 @@ NAMED(tool, budget_key_type, CHOICE, "any", 0, 0, "any|number|uuid", OVERALL,
 NAMED(tool, budget_period_ms, INT, "86400000", 1000, 31622400000, "ms", OVERALL | SDK, "How long a call counts against the budget after it is settled")
 NAMED(tool, on_cancel, CHOICE, "finish", 0, 0, "finish|remote_cancel|compensate", DECLARED | SHOWN | SDK,
       "What happens to an operation in flight when its run is cancelled")
+NAMED(tool, needs_no_undo, BOOL, "false", 0, 0, "", DECLARED | SDK,
+      "Its calls may stand when earlier work is undone, so they do not [block an automatic rollback](rollback.md#blocked-rollbacks)")
 NAMED(tool, compensate_tool, TEXT, "", 0, 0, "", DECLARED | SDK, "The tool that undoes an effect of this one")
 NAMED(tool, compensate_request, TEXT, "", 0, 0, "", DECLARED | SDK,
       "JSON template of the compensation request. $ref can name the original's operation_id, key, run_id, tenant_id, task_id, step_id, remote_id, request and result. Empty: operation_id, key, remote_id and result")

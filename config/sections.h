@@ -296,7 +296,7 @@ struct config_tool {
     const char *key_secret_env;
     const char *key_secret_file;
     const char *key_secret; /* what one of them held, "" : none. Secret */
-    bool notice, replays_errors, hold_on_failure;
+    bool notice, needs_no_undo, replays_errors, hold_on_failure;
     bool fixed_retention;
     const char *replayed_header;
     struct config_statuses conflict_statuses;

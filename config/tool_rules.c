@@ -326,6 +326,8 @@ static void check_undo(const struct tool_check *c)
     if (known && t->remote_cancel_tool[0] && config_tool(c->l->cfg, t->remote_cancel_tool) == NULL)
         wrong(c, "remote_cancel_tool", "there is no [tool.%s] (remote_cancel_tool)",
               t->remote_cancel_tool);
+    if (t->needs_no_undo && t->compensate_tool[0])
+        wrong(c, "needs_no_undo", "needs_no_undo and compensate_tool cannot be combined");
     if (t->compensate_request[0] && t->compensate_tool[0] == '\0')
         wrong(c, "compensate_request", "compensate_request requires compensate_tool");
     if (t->remote_cancel_request[0] && t->remote_cancel_tool[0] == '\0')

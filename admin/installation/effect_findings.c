@@ -43,6 +43,31 @@ static void add_failed_undos(struct findings *all, const struct json_value *undo
     findings_add(all, f);
 }
 
+// `blocked` is an entry of blocked_rollbacks_by_tool().
+static void add_blocked_rollbacks(struct findings *all, const struct json_value *blocked)
+{
+    const char *tool = text_of(blocked, "tool"), *handler = text_of(blocked, "handler");
+    const char *behind = text_of(blocked, "behind");
+    int64_t count = value_integer(blocked, "count");
+    const char *message = arena_printf(
+        all->arena, "%s of handler %s %s blocked by a call of tool %s that stands and has no undo.",
+        findings_count(all, count, "rollback"), handler, count == 1 ? "is" : "are", tool);
+    const char *cause = arena_printf(all->arena, "The undo %s and those after it are not sent%s%s.",
+                                     text_of(blocked, "undo_tool"),
+                                     *behind != '\0' ? ". Also waiting: " : "", behind);
+    findings_add(
+        all, (struct finding){
+                 SEVERITY_ERROR, "rollback_blocked", message, .cause = cause,
+                 .since = text_of(blocked, "since"),
+                 .advice = "holdfast rollback or bulk rollback sends the undos, and with --keep it "
+                           "keeps the effects. If the tool's calls may always stand, declare "
+                           "needs_no_undo on it.",
+                 .command = arena_printf(all->arena,
+                                         "holdfast list --rollback-blocked --handler %s", handler),
+                 .handler = handler, .example = json_get(blocked, "example"),
+                 .action = findings_action(all, "show_blocked_rollbacks", "handler", handler)});
+}
+
 static void add_contradictions(struct findings *all, const char *tool, int64_t count)
 {
     const char *message =
@@ -97,6 +122,9 @@ void findings_of_effects(struct findings *all)
     check_waiting_undos(all);
     for (struct json_iter it = json_iter(json_get(all->facts, "failed_undos")); json_next(&it);)
         add_failed_undos(all, it.value);
+    for (struct json_iter it = json_iter(json_get(all->facts, "blocked_rollbacks"));
+         json_next(&it);)
+        add_blocked_rollbacks(all, it.value);
     for (struct json_iter it = json_iter(json_get(all->facts, "contradicted")); json_next(&it);)
         add_contradictions(all, it.key.p, (int64_t)json_number(it.value));
     for (struct json_iter it = json_iter(json_get(all->status, "tools")); json_next(&it);)

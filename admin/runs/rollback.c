@@ -26,8 +26,8 @@ struct admin_reply admin_act(struct admin *a, const struct db_call *call,
 
 const struct json_value *admin_repair_query(struct admin *a, const struct json_value *request)
 {
-    static const char *const fields[] = {"by",      "reason", "request_id",
-                                         "dry_run", "resend", "no_undo"};
+    static const char *const fields[] = {"by",     "reason",  "request_id", "dry_run",
+                                         "resend", "no_undo", "keep"};
     const struct json_value *query = admin_run_query(a, request);
     for (size_t i = 0; i < COUNT_OF(fields); i++)
         query = value_with(a->arena, query, fields[i], json_get(request, fields[i]));

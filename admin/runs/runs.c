@@ -151,14 +151,28 @@ struct span admin_preview_code(struct span selection, struct arena *arena)
     return arena_dup(arena, (struct span){digest.text + strlen("sha256:"), CODE_DIGITS});
 }
 
-static const char *const verbs[] = {
-    [BULK_CANCEL] = "cancel", [BULK_RETRY] = "retry", [BULK_SKIP] = "skip"};
+static const char *const verbs[] = {[BULK_CANCEL] = "cancel",
+                                    [BULK_RETRY] = "retry",
+                                    [BULK_SKIP] = "skip",
+                                    [BULK_ROLLBACK] = "rollback"};
 
-// The reply's value is the filter of the request's page.
-static struct admin_reply bulk_filter(struct admin *a, enum bulk_action action,
-                                      const struct json_value *request)
+// A task that was submitted again waits behind its blocked rollback, so earlier runs match too.
+static struct admin_reply blocked_runs(struct admin *a, const struct json_value *query)
 {
-    CHECK(action <= BULK_SKIP);
+    if (json_get(query, "rollback_blocked") != NULL &&
+        !json_bool(json_get(query, "rollback_blocked")))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "a bulk rollback takes only blocked rollbacks");
+    query = value_with_text(a->arena, query, "bulk", span_of(verbs[BULK_ROLLBACK]));
+    return (struct admin_reply){.value = value_with_true(a->arena, query, "rollback_blocked")};
+}
+
+// The reply's value is the request's filter, narrowed to the runs that the action can take.
+static struct admin_reply eligible_runs(struct admin *a, enum bulk_action action,
+                                        const struct json_value *request)
+{
+    CHECK(action <= BULK_ROLLBACK);
+    if (action == BULK_ROLLBACK)
+        return blocked_runs(a, json_get(request, "filter"));
     const struct json_value *query = json_get(request, "filter");
     bool failing = selects_failing(query), skips_stopped = action == BULK_SKIP && !failing;
     if (json_bool(json_get(request, "split")) && !failing)
@@ -181,6 +195,17 @@ static struct admin_reply bulk_filter(struct admin *a, enum bulk_action action,
         query = value_with_text(a->arena, query, "status",
                                 span_of(takes_open ? "unfinished" : "failed"));
     query = value_with_text(a->arena, query, "bulk", span_of(resumes ? "resume" : verbs[action]));
+    return (struct admin_reply){.value = query};
+}
+
+// The reply's value is the filter of the request's page.
+static struct admin_reply bulk_filter(struct admin *a, enum bulk_action action,
+                                      const struct json_value *request)
+{
+    struct admin_reply eligible = eligible_runs(a, action, request);
+    if (eligible.error != NULL)
+        return eligible;
+    const struct json_value *query = eligible.value;
     if (json_bool(json_get(request, "dry_run")))
         query = value_with_true(a->arena, query, "dry_run");
     int64_t limit;
@@ -286,7 +311,7 @@ static const struct json_value *record_for(struct admin *a, struct admin_actor w
     static const char *const options[] = {
         "resume",          "fresh", "from",    "reuse",   "undo",
         "leave",           "split", "no_undo", "dry_run", "allow_superseded",
-        "allow_after_hook", "allow_succeeded"};
+        "allow_after_hook", "allow_succeeded", "keep"};
     for (size_t i = 0; i < COUNT_OF(options); i++)
         if (json_kind(json_get(request, options[i])) != JSON_NULL)
             json_put_copy(b, record, options[i], json_get(request, options[i]));
@@ -350,7 +375,8 @@ static struct admin_reply *apply_to_runs(struct admin *a, struct admin_actor who
     bool dry_run = json_bool(json_get(request, "dry_run"));
     size_t n = json_count(runs), batched = 0;
     struct admin_reply *replies = arena_array(a->arena, n + 1, sizeof(*replies));
-    if (dry_run && (action == BULK_SKIP || !json_bool(json_get(request, "preview"))))
+    bool has_preview = action == BULK_CANCEL || action == BULK_RETRY;
+    if (dry_run && (!has_preview || !json_bool(json_get(request, "preview"))))
         return replies;
     const struct json_value **records = arena_array(a->arena, n + 1, sizeof(*records));
     size_t *positions = arena_array(a->arena, n + 1, sizeof(*positions));

@@ -114,6 +114,8 @@ const struct json_value *filter_read(const struct invocation *inv, struct admin 
         json_put_text(b, node, "order", SPAN_LIT("oldest"));
     if (invocation_flag(inv, "stopped"))
         json_put_bool(b, node, "stopped", true);
+    if (invocation_flag(inv, "rollback-blocked"))
+        json_put_bool(b, node, "rollback_blocked", true);
     if (invocation_flag(inv, "rolled-back"))
         json_put_bool(b, node, "rolled_back", true);
     const struct json_value *filter = json_seal(b, node);

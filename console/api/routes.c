@@ -185,9 +185,10 @@ static struct admin_reply stream(struct api_call *c)
 
 static struct admin_reply bulk(struct api_call *c)
 {
-    enum bulk_action action = operation_starts_with(c, "bulkRetry")  ? BULK_RETRY
-                              : operation_starts_with(c, "bulkSkip") ? BULK_SKIP
-                                                                     : BULK_CANCEL;
+    enum bulk_action action = operation_starts_with(c, "bulkRetry")      ? BULK_RETRY
+                              : operation_starts_with(c, "bulkSkip")     ? BULK_SKIP
+                              : operation_starts_with(c, "bulkRollback") ? BULK_ROLLBACK
+                                                                         : BULK_CANCEL;
     return admin_bulk(c->admin, c->who, action, c->body);
 }
 
@@ -445,6 +446,7 @@ static const struct route {
     {"bulkCancel", .run = bulk},
     {"bulkRetry", .run = bulk},
     {"bulkSkip", .run = bulk},
+    {"bulkRollback", .run = bulk},
     {"skipRun", .run = control},
     {"skipTask", .run = control},
     {"getEntity", .query = admin_entity, .shows_payloads = true},

@@ -42,6 +42,7 @@ static const struct {
     {"bulkCancel", SCOPE_FILTER},
     {"bulkRetry", SCOPE_FILTER},
     {"bulkSkip", SCOPE_FILTER},
+    {"bulkRollback", SCOPE_FILTER},
     {"bulkResolve", SCOPE_FILTER},
     {"bulkApprove", SCOPE_FILTER},
     {"bulkDeny", SCOPE_FILTER},

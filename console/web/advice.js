@@ -18,6 +18,7 @@ const BUTTONS = {
   show_operation: ({ operation_id = "" }) => pageButton("Show the call", operationUrl({ operation_id })),
   show_operations: () => pageButton("Show the unknown operations", "#/operations"),
   show_approvals: () => pageButton("Review the requests", "#/approvals"),
+  show_blocked_rollbacks: ({ handler }) => pageButton("Show the blocked rollbacks", withQuery("#/runs", { rollback_blocked: "true", handler })),
   show_failures: () => pageButton("Show the failures", "#/failures"),
   show_gate: () => pageButton("Review the gate", "#/gate"),
   show_queues: () => pageButton("Show the queues", "#/queues"),

@@ -30,7 +30,7 @@ export function shownFilter(route) {
   return filterOf([...[...route.query].filter(([name]) => !controlled.includes(name)), ...(form ? new FormData(form) : [])]);
 }
 
-const BOOLEANS = ["latest", "rolled_back", "continued", "stopped", "failing", "children", "executing"];
+const BOOLEANS = ["latest", "rolled_back", "rollback_blocked", "continued", "stopped", "failing", "children", "executing"];
 
 /** The filter as a request body has it. @param {Filter} filter @returns {Record<string, unknown>} */
 export const bodyFilter = (filter) =>

@@ -67,7 +67,7 @@ export function rollbackCard(task, run) {
   const { rollback } = run;
   if (!rollback) return null;
   const { waiting, ended_at, undone, kept, total, by, reason } = rollback;
-  const stuck = waiting && ["unknown_operation", "compensation_failed", "gate"].includes(waiting.reason);
+  const stuck = waiting && ["unknown_operation", "compensation_failed", "rollback_blocked", "gate"].includes(waiting.reason);
   const rows = table(rollback.calls, {
     Name: (call) => link(operationUrl(call), call.step_id),
     State: (call) => [badge(...STATES[call.state]), " ", small(keptBecause(call) ?? (call.unconfirmed ? "unconfirmed" : null))],
@@ -78,7 +78,7 @@ export function rollbackCard(task, run) {
   const progress = `${count(undone)} of ${plural(total, "call")} undone`;
   const ending = undone === 0 ? "The rollback undid nothing" : kept > 0 ? "Partly rolled back" : "Rolled back";
   const title = `${ended_at ? ending : stuck ? "The rollback is waiting" : "Rolling back"}: ${progress}.`;
-  const own = { resend: () => rollbackAction(task, run) };
+  const own = { resend: () => rollbackAction(task, run), decide_rollback: () => blockedRollbackActions(task, run) };
   const text = waiting ? [localTimes(waiting.message), " ", adviceOf(waiting, own)] : [by && `Requested by ${by}`, reason].filter(Boolean).join(": ");
   return [
     notice(stuck ? "warn" : "info", title, text),
@@ -86,6 +86,26 @@ export function rollbackCard(task, run) {
     earlierLinks(rollback),
     lostCalls(rollback),
     total > 0 && card("Rollback", [rows, olderCalls(rollback)]),
+  ];
+}
+
+/** @param {Task} task @param {Run} run */
+function blockedRollbackActions(task, run) {
+  const url = path`/runs/${run.run_id}/rollback`;
+  return [
+    action("Send the undos", () => ({
+      title: `Continue the rollback of ${task.task_id}`,
+      text: "This sends the remaining undos. The calls without an undo still stand.",
+      confirm: "Send the undos",
+      danger: true,
+      run: (values) => post(url, values).then(() => "The rollback continues."),
+    })),
+    action("Keep the effects", () => ({
+      title: `Keep the effects of ${task.task_id}`,
+      text: "This ends the rollback. The remaining undos are never sent.",
+      confirm: "Keep the effects",
+      run: (values) => post(url, { ...values, keep: true }).then(() => "The effects are kept."),
+    })),
   ];
 }
 

@@ -15,6 +15,7 @@ const LABELS = {
   no_worker: "no worker",
   worker_unresponsive: "unresponsive",
   undos_failed: "undos failed",
+  rollback_blocked: "rollback blocked",
 };
 
 /** The findings are sorted, so the first is the worst. @param {Status} status @param {(finding: Finding) => boolean} concerns */

@@ -170,6 +170,8 @@ type ToolOpts struct {
 	// What happens to an operation in flight when its run is cancelled. One of finish, remote_cancel, compensate.
 	// Default: finish.
 	OnCancel string `option:"on_cancel"`
+	// Its calls may stand when earlier work is undone, so they do not block an automatic rollback.
+	NeedsNoUndo bool `option:"needs_no_undo"`
 	// The tool that undoes an effect of this one.
 	CompensateTool string `option:"compensate_tool"`
 	// JSON template of the compensation request. $ref can name the original's operation_id, key, run_id,

@@ -352,8 +352,19 @@ static void print_calls(const struct admin_reply *r, const char *accepted)
     print_safely(stdout, text_span(&t).p);
 }
 
+// The calls would be listed as they are before the pods have applied the decision.
+static bool print_kept(const struct admin_reply *r, const char *accepted)
+{
+    if (r->outcome != OUTCOME_OK || !json_bool(json_get(r->value, "keep")))
+        return false;
+    printf("run %s %s\n", field_text(r->value, "run_id"), accepted);
+    return true;
+}
+
 void print_rollback(const struct admin_reply *r)
 {
+    if (print_kept(r, "keeps its remaining effects; no further undo is sent"))
+        return;
     print_calls(r, r->outcome == OUTCOME_CANCELLED
                        ? "is cancelled and being rolled back; holdfast show reports the progress"
                        : "is being rolled back; holdfast show reports the progress");
@@ -361,6 +372,8 @@ void print_rollback(const struct admin_reply *r)
 
 void print_rollback_preview(const struct admin_reply *r)
 {
+    if (print_kept(r, "would keep its remaining effects; nothing was changed"))
+        return;
     print_calls(r, "would be rolled back in this order; nothing was changed");
 }
 

@@ -1,4 +1,4 @@
-// Copies the options of a retry or cancellation from the command line into its request.
+// Copies the options of a retry, cancellation or rollback from the command line into its request.
 #include "cli/commands/runs/retry_options.h"
 
 struct list {
@@ -18,6 +18,7 @@ void put_retry_options(const struct invocation *inv, struct json_builder *b,
     static const char *const flags[][2] = {{"resume", "resume"},
                                            {"fresh", "fresh"},
                                            {"split", "split"},
+                                           {"keep", "keep"},
                                            {"no-undo", "no_undo"},
                                            {"allow-superseded", "allow_superseded"},
                                            {"allow-after-hook", "allow_after_hook"},

@@ -1,4 +1,4 @@
-// holdfast list, and bulk retry, cancel and skip: the commands that select runs by
+// holdfast list, and bulk retry, cancel, skip and rollback: the commands that select runs by
 // filter.
 #include <limits.h>
 
@@ -101,6 +101,7 @@ static const struct {
     [BULK_CANCEL] = {"bulkCancel", "cancelled"},
     [BULK_RETRY] = {"bulkRetry", "retried"},
     [BULK_SKIP] = {"bulkSkip", "skipped"},
+    [BULK_ROLLBACK] = {"bulkRollback", "decided"},
 };
 
 struct bulk {
@@ -360,4 +361,9 @@ int command_bulk_cancel(struct invocation *inv)
 int command_bulk_skip(struct invocation *inv)
 {
     return bulk(inv, BULK_SKIP);
+}
+
+int command_bulk_rollback(struct invocation *inv)
+{
+    return bulk(inv, BULK_ROLLBACK);
 }

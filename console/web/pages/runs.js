@@ -65,6 +65,10 @@ const rareFields = (route) => [
     ["false", "Hide"],
     ["true", "Only"],
   ]),
+  selectFilter(route, "Blocked rollback", "rollback_blocked", [
+    ["", "Show"],
+    ["true", "Only"],
+  ]),
   selectFilter(route, "In a long step", "executing", [
     ["", "Show"],
     ["true", "Only"],

@@ -43,6 +43,7 @@ type Call struct {
 	settledAt   time.Time
 	sequence    int
 	created     int // a sequence number
+	decided     int // that of its decision
 	runID       string
 	version     int
 	intent      *wire.Intent
@@ -88,10 +89,12 @@ func (t *task) register(intent *wire.Intent) {
 		call.undo, call.stands = nil, false
 	}
 	t.rollingBack = t.rollingBack || call.Tool == rollbackTool && call.open()
+	t.guarded = false
 	if call.Status != "prepared" || call.Tool == rollbackTool {
 		return
 	}
 	call.owner, call.created, call.intent, t.effects = t, r.next(), intent, append(t.effects, call)
+	call.decided = t.decided
 	switch {
 	case call.Tool == undoTool:
 		call.Status = "succeeded"
@@ -144,10 +147,10 @@ func (t *task) registerUndo(undo *wire.Undo) {
 	}
 	t.register(&wire.Intent{ID: undo.ID, Tool: undoTool, Request: undo.Request, Undo: undo})
 	if late := t.named[undo.ID]; undo.After != nil {
-		late.created, late.nth = 0, undo.Nth
+		late.created, late.decided, late.nth = 0, 0, undo.Nth
 		for _, call := range t.effects {
 			if call.Name == *undo.After {
-				late.created, late.nth = call.created, call.nth+undo.Nth
+				late.created, late.decided, late.nth = call.created, call.decided, call.nth+undo.Nth
 			}
 		}
 	}

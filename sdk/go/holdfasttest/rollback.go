@@ -20,7 +20,7 @@ func (t *task) Rollback() {
 		panic("holdfasttest: the parent task relies on this child; roll back the parent")
 	}
 	t.end("cancelled", cancelled)
-	t.rollingBack = true
+	t.rollingBack, t.guarded = true, false
 	t.runner.settle()
 }
 
@@ -64,13 +64,13 @@ func (t *task) sendingUndos() bool {
 
 func (t *task) rollbackBlocked() bool {
 	return slices.ContainsFunc(t.calls, func(c *Call) bool { return c.Status == "unknown" || c.Approval == "pending" }) ||
-		slices.ContainsFunc(t.effects, (*Call).undoFailed)
+		t.blockedByCall || slices.ContainsFunc(t.effects, (*Call).undoFailed)
 }
 
 // advanceRollback starts the next compensation, or ends the rollback. It returns false if it has to wait.
 func (t *task) advanceRollback() bool {
-	family := t.family()
-	t.rolledBack = false
+	family, wasBlocked := t.family(), t.blockedByCall
+	t.rolledBack, t.blockedByCall = false, false
 	for _, child := range family[1:] { // this rollback takes over the compensations of one that has ended
 		child.rollingBack = child.rollingBack && child.status == running || child.sendingUndos()
 	}
@@ -89,6 +89,9 @@ func (t *task) advanceRollback() bool {
 	slices.SortFunc(pending, func(a, b *Call) int { return cmp.Or(a.created-b.created, a.nth-b.nth) })
 	for i, call := range slices.Backward(pending) {
 		if call.registered != nil || t.runner.option(call, "compensate_tool") != "" {
+			if t.blockedByCall = owners[call].undoBlocked(call); t.blockedByCall {
+				return !wasBlocked
+			}
 			owners[call].startUndo(call, pending[i+1:])
 			return true
 		}
@@ -111,6 +114,39 @@ func (t *task) advanceRollback() bool {
 		}
 	}
 	return true
+}
+
+// undoBlocked reports whether an automatic rollback stops before the call's undo, because a later call stands.
+func (t *task) undoBlocked(call *Call) bool {
+	line := []*task{t}
+	for above := t.parent; above != nil && slices.Contains(above.family(), t); above = above.parent {
+		line = append(line, above)
+	}
+	for !line[len(line)-1].rollingBack {
+		line = line[:len(line)-1]
+	}
+	if slices.ContainsFunc(line, func(member *task) bool { return member.rollingBack && !member.guarded }) {
+		return false
+	}
+	return slices.ContainsFunc(line, func(member *task) bool {
+		return slices.ContainsFunc(member.effects, func(later *Call) bool {
+			return later.decided > call.decided && member.blocksUndos(later)
+		})
+	})
+}
+
+func (t *task) blocksUndos(call *Call) bool {
+	r := t.runner
+	if call.registered != nil || r.option(call, "compensate_tool") != "" || r.option(call, "needs_no_undo") == "true" {
+		return false
+	}
+	isCleanupOf := func(effect *Call) bool {
+		undo := effect.registered
+		return undo != nil && undo.Tool == call.Tool && bytes.Equal(jsonvalue.Ordered(undo.Request), call.Request) ||
+			r.option(effect, "compensate_tool") == call.Tool
+	}
+	return call.remains() && !strings.HasPrefix(call.Tool, "holdfast.") && t.isEffect(call) &&
+		!slices.ContainsFunc(t.effects, isCleanupOf)
 }
 
 func (t *task) undoneNames() (names []string) {

@@ -52,6 +52,9 @@ type task struct {
 	events                 []Event
 	published              []Message
 	executing, rollingBack bool
+	guarded                bool // the rollback is automatic
+	blockedByCall          bool
+	decided                int // the sequence number of its latest decision
 	earlier                earlierLinks
 
 	// The latest run.
@@ -130,6 +133,7 @@ func (t *task) end(status string, outcome json.RawMessage) {
 	cause := map[string]string{"cancelled": "cancel", "failed": "failure"}[status]
 	wanted := strings.Contains(fmt.Sprint(t.options["rollback_on"]), cause) || t.hasUndos()
 	t.hasSucceeded = t.hasSucceeded || status == "succeeded" && t.parent == nil
+	t.guarded = t.guarded || !t.rollingBack
 	t.rollingBack = t.rollingBack || cause != "" && wanted && !t.diverged && !t.hasSucceeded
 	hooked := status == "failed" || status == "cancelled" && t.options["hook_on_cancel"] == true
 	if hook := t.options["on_failure"]; hook != nil && hooked && !strings.HasPrefix(t.id, "failure:") {
@@ -210,6 +214,7 @@ func (t *task) apply(d *wire.Decision) {
 	t.signals = slices.DeleteFunc(t.signals, func(s wire.Signal) bool { return t.consumed[s.ID] })
 	t.listen = d.Listen
 	t.matchEvents()
+	t.decided = t.runner.next()
 	for _, undo := range d.Undos {
 		t.registerUndo(undo)
 	}

@@ -289,6 +289,8 @@ export interface ToolOptions<In> {
   budgetOfResult?: string;
   /** How long a call counts against the budget after it is settled. Default: 86400000 ms. */
   budgetPeriodMs?: number;
+  /** Its calls may stand when earlier work is undone, so they do not block an automatic rollback. */
+  needsNoUndo?: boolean;
   /** The tool that undoes an effect of this one. */
   compensateTool?: string;
   /** JSON pointer (RFC 6901) to the service's own ID in the response. Default: /id. */

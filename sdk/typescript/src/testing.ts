@@ -91,6 +91,8 @@ interface Effect {
   call: Call;
   /** A sequence number. */
   created: number;
+  /** That of its decision. */
+  decided: number;
   /** Orders the undos that new code has added after one effect. */
   nth: number;
   runId: string;
@@ -231,6 +233,11 @@ export class TestRun<Out = unknown> {
   private readonly replayed = new Map<string, Call>();
   private parent?: TestRun;
   private hookOf?: TestRun;
+  /** The rollback is automatic. */
+  private guarded = false;
+  private blockedByCall = false;
+  /** The sequence number of its latest decision. */
+  private decided = 0;
   private awaitedCalls: Call[] = [];
   /** @internal */
   kafkaRecord?: WireRecord;
@@ -356,6 +363,7 @@ export class TestRun<Out = unknown> {
       throw new RangeError("the parent task relies on this child; roll back the parent");
     this.end("cancelled", { reason: "cancelled" });
     this.rollingBack = true;
+    this.guarded = false;
     await this.runner.settle();
   }
 
@@ -504,6 +512,7 @@ export class TestRun<Out = unknown> {
     const causes = String(this.task.options.rollback_on).split("_or_");
     const wanted = causes.includes(status === "failed" ? "failure" : "cancel") || this.effects.some((effect) => effect.registered);
     this.hasSucceeded ||= status === "succeeded" && !this.parent;
+    this.guarded ||= !this.rollingBack;
     this.rollingBack ||= wanted && status !== "succeeded" && !this.diverged && !this.hasSucceeded;
     const { taskId: task_id, runId: run_id, task, input } = this;
     const hooked = status === "failed" || (status === "cancelled" && task.options.hook_on_cancel);
@@ -550,6 +559,7 @@ export class TestRun<Out = unknown> {
   }
 
   private isBlocked(): boolean {
+    if (this.blockedByCall) return true;
     return [...this.calls.values()].some((call) => call.status === "unknown" || call.approval === "pending") || this.effects.some(undoFailed);
   }
 
@@ -561,7 +571,8 @@ export class TestRun<Out = unknown> {
   /** Starts the next compensation, or ends the rollback. Returns false if it has to wait. */
   private advanceRollback(): boolean {
     const family = this.family();
-    this.rolledBack = false;
+    const wasBlocked = this.blockedByCall;
+    this.rolledBack = this.blockedByCall = false;
     // This rollback takes over the compensations of a child that has ended.
     for (const child of family.slice(1)) child.rollingBack &&= child.status === "running" || child.isSendingUndos();
     if (family.some((run) => run.isUnsettled() || (run.status === "running" && run !== this))) return false;
@@ -571,6 +582,8 @@ export class TestRun<Out = unknown> {
       .filter(({ effect }) => remains(effect) && !effect.undo);
     for (const { run, effect } of pending.sort((a, b) => b.effect.created - a.effect.created || b.effect.nth - a.effect.nth)) {
       if (effect.registered || this.runner.optionsOf(effect.call).compensate_tool) {
+        this.blockedByCall = run.isUndoBlocked(effect);
+        if (this.blockedByCall) return !wasBlocked;
         run.startUndo(effect, later);
         return true;
       }
@@ -588,6 +601,25 @@ export class TestRun<Out = unknown> {
     this.rollingBack = this.hasSucceeded = false;
     for (const call of this.calls.values()) if (call.tool === ROLLBACK && isOpen(call)) call.status = "succeeded";
     return true;
+  }
+
+  /** Returns whether an automatic rollback stops before the effect's undo, because a later call stands. */
+  private isUndoBlocked({ decided }: Effect): boolean {
+    const line: TestRun[] = [this];
+    for (let above = this.parent; above?.family().includes(this); above = above.parent) line.push(above);
+    while (!line.at(-1)!.rollingBack) line.pop();
+    if (line.some((run) => run.rollingBack && !run.guarded)) return false;
+    return line.some((run) => run.effects.some((later) => later.decided > decided && run.blocksUndos(later)));
+  }
+
+  private blocksUndos(effect: Effect): boolean {
+    const { call } = effect;
+    const options = this.runner.optionsOf(call);
+    if (effect.registered || options.compensate_tool || options.needs_no_undo) return false;
+    const isCleanupOf = ({ call: other, registered }: Effect) =>
+      (registered?.tool === call.tool && isDeepStrictEqual(registered.request, call.request)) ||
+      this.runner.optionsOf(other).compensate_tool === call.tool;
+    return remains(effect) && !call.tool.startsWith("holdfast.") && this.isEffect(call) && !this.effects.some(isCleanupOf);
   }
 
   /** Undoes a call that has succeeded after the cancellation. */
@@ -653,8 +685,8 @@ export class TestRun<Out = unknown> {
     if ("call" in undo) return void (latest(undo.call)!.registered = undo);
     this.register({ ...undo, tool: UNDO, undo });
     if (undo.after === undefined) return;
-    const { created = 0, nth = 0 } = latest(undo.after) ?? {};
-    Object.assign(latest(undo.id)!, { created, nth: nth + undo.nth! });
+    const { created = 0, decided = 0, nth = 0 } = latest(undo.after) ?? {};
+    Object.assign(latest(undo.id)!, { created, decided, nth: nth + undo.nth! });
   }
 
   private register(intent: Intent): Call {
@@ -668,8 +700,9 @@ export class TestRun<Out = unknown> {
     this.calls.set(name, call);
     for (const effect of this.effects) if (effect.call === call) effect.left = false;
     this.rollingBack ||= call.tool === ROLLBACK && call.status === "prepared";
+    this.guarded = false;
     if (call.status !== "prepared" || call.tool === ROLLBACK) return call;
-    const effect: Effect = { call, created: runner.sequence++, nth: 0, runId, version, detached, intent, registered: intent.undo };
+    const effect: Effect = { call, created: runner.sequence++, decided: this.decided, nth: 0, runId, version, detached, intent, registered: intent.undo };
     this.effects.push(effect);
     if (call.tool === UNDO) call.status = "succeeded";
     else if ((effect.held = this.hasRival(effect))) call.approval = "pending";
@@ -803,6 +836,7 @@ export class TestRun<Out = unknown> {
     for (const event of decision.events ?? []) this.events.push([event.type, event.body]);
     this.published.push(...(decision.publish ?? []).map(message));
     this.signals = this.signals.filter((signal) => !decision.consume?.includes(signal.signal_id));
+    this.decided = this.runner.sequence++;
     for (const undo of decision.undos ?? []) this.registerUndo(undo);
     this.awaitedCalls = (decision.intents ?? []).map((intent) => this.register(intent));
     for (const call of (decision.cancel ?? []).map((name) => this.calls.get(name))) {

@@ -26,7 +26,7 @@ OBJECTS = ("{run_id}", "{operation_id}", "{task_id}", "/schedules/{name}", "/ent
 LISTS = {"listRuns", "listFailures", "listOperations", "listFailedCompensations", "exportOperations", "listSchedules"}
 LISTS |= {"listSignals", "listUnclaimedEvents", "listApprovals", "listQueues", "listOverrides"}
 LISTS |= {"searchLedger", "exportLedger"}
-BULK = {"bulkCancel", "bulkRetry", "bulkResolve", "bulkSkip", "bulkApprove", "bulkDeny"}
+BULK = {"bulkCancel", "bulkRetry", "bulkResolve", "bulkSkip", "bulkRollback", "bulkApprove", "bulkDeny"}
 RECORDS = {"submitTask", "uploadRecord"}
 
 
@@ -100,7 +100,8 @@ def test_a_scoped_token_works_in_its_tenant(console, other):
         text = console.send("GET", OPERATIONS[name][1], token=ACME).text
         assert "other-" not in text and ("acme-" in text or '"items":[]' in text), name
         assert "name one of your tenants" in console.call(name, token=BOTH, expect=403)["detail"]
-    for name in BULK - {"bulkSkip", "bulkApprove", "bulkDeny"}:  # see test_stopped_keys.py and test_api_approval.py
+    # For these, see test_stopped_keys.py, test_blocked_rollback_api.py and test_api_approval.py.
+    for name in BULK - {"bulkSkip", "bulkRollback", "bulkApprove", "bulkDeny"}:
         body = {"filter": {}, "dry_run": True} | ({"verdict": "failed"} if name == "bulkResolve" else {})
         assert [item["tenant_id"] for item in console.call(name, body=body, token=ACME)["items"]] == ["acme"]
     console.call("submitTask", body={"task_id": "own", "handler": "job"}, token=ACME, expect=(201, 202))

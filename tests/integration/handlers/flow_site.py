@@ -104,3 +104,9 @@ def published(site):
     """Counts the messages by key. It needs a running pod."""
     site.until("NOT EXISTS (SELECT FROM @schema@.outbox_events)")
     return collections.Counter(record.key().decode() for record in site.read("news", 0, settle=True))
+
+
+def release_rollbacks(site):
+    """Acts as an operator who lets every blocked rollback go on."""
+    for row in site.db.sql("SELECT run_id FROM @schema@.blocked_rollbacks"):
+        site.cli("rollback", str(row.run_id), "--reason", "test", dsn=site.boss_dsn)

@@ -26,7 +26,15 @@ import pytest
 from psycopg.types.json import Jsonb
 
 from tests.integration.handlers.flow_programs import all_actions, generate
-from tests.integration.handlers.flow_site import SHORT_LEASE, Service, configuration, deploy, prepare, published
+from tests.integration.handlers.flow_site import (
+    SHORT_LEASE,
+    Service,
+    configuration,
+    deploy,
+    prepare,
+    published,
+    release_rollbacks,
+)
 from tests.lib.installation import STALL_TOLERANT
 from tests.lib.stack import ROOT, StackError, wait_until
 from tests.sql.effects import verbs
@@ -248,6 +256,7 @@ def start(site, service, release, lease=STALL_TOLERANT):
 
 def restless_runs(site, pairs, may_diverge=False):
     """Also updates the `runs` of each side."""
+    release_rollbacks(site)
     runs, sides = site.db.sql(RUNS), [side for pair in pairs for side in pair.sides]
     for side in sides:
         side.runs = [run for run in runs if run.task.partition("+")[0] == side.id]

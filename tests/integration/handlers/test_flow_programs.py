@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.handlers.flow_programs import all_actions, generate
-from tests.integration.handlers.flow_site import Service, configuration, deploy, prepare, published
+from tests.integration.handlers.flow_site import Service, configuration, deploy, prepare, published, release_rollbacks
 
 HANDLERS = "plugin", "plugin", "program", "program", "plugin"
 # A pod runs each release in turn, and then gets the signal.
@@ -127,6 +127,7 @@ class Task:
 
 def operate(site, tasks):
     """One round of signals, cancellations and decisions. Returns the tasks that have not succeeded."""
+    release_rollbacks(site)
     states = {row.task_id: (row.status, row.busy) for row in site.db.sql(STATES)}
     for task in tasks:
         status, busy = states[task.id]

@@ -226,6 +226,7 @@ def measure_writes(api: Api) -> None:
     api.measure("rollbackRun", new("failed")[1])
     api.measure("bulkRetry", filter={"task": new("failed")[0], "status": "failed"})
     api.measure("bulkSkip", filter={})
+    api.measure("bulkRollback", filter={})
     api.measure("deleteEntity", "account", key="k")
     api.measure("uploadRecord", task_id=uuid.uuid4().hex, handler="plan", input={})
     task, _ = new("failed")

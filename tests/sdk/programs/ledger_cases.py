@@ -155,7 +155,8 @@ CASES = {
         Turn("approve pay", "succeeded", "pay mail"),
     ],
     "a retry whose changed request is denied is rolled back": [
-        Turn("start plain", UNDONE, "charge mail charge.undo.compensate", [CHARGE, MAIL, FAIL]),
+        Turn("start plain", FAILED, "charge mail", [CHARGE, MAIL, FAIL]),
+        Turn("rollback", UNDONE, "charge.undo.compensate"),
         Turn("retry", "running", "charge", [CHARGE, call("mail", value=2)]),
         Turn("deny mail", BY_CALL, "charge.undo.compensate"),
     ],
@@ -226,7 +227,8 @@ CASES = {
         Turn("retry a", "running", "", [attempt(child("a", CHARGE), MAIL)]),
     ],
     "an undone call is repeated before the effects that stood beside it": [
-        Turn("start plain", BY_CALL, "charge mail book! charge.undo.compensate", [CHARGE, MAIL, BOOK], NO_BOOK),
+        Turn("start plain", "failed call_failed", "charge mail book!", [CHARGE, MAIL, BOOK], NO_BOOK),
+        Turn("rollback", BY_CALL, "charge.undo.compensate"),
         Turn("retry", "succeeded", "charge book", faults=FIXED),
     ],
     "a call after the failure holds every call": [
@@ -310,12 +312,8 @@ CASES = {
         Turn("approve mail", "succeeded", "mail"),
     ],
     "a retry after a rollback that skips a hand-written refund is held": [
-        Turn(
-            "start plain",
-            UNDONE,
-            "reserve mail other reserve.undo.compensate",
-            [RESERVE, MAIL, call("other", "mail", 2), FAIL],
-        ),
+        Turn("start plain", FAILED, "reserve mail other", [RESERVE, MAIL, call("other", "mail", 2), FAIL]),
+        Turn("rollback", UNDONE, "reserve.undo.compensate"),
         Turn("retry", "running", "reserve", [RESERVE, MAIL, BOOK]),
         Turn("approve book", "succeeded", "book"),
     ],
@@ -624,20 +622,42 @@ CASES = {
         Turn(
             "start plain", FAILED, "charge mail! refund", [CHARGE, attempt(MAIL, call("refund", "undo"), FAIL)], NO_MAIL
         ),
+        Turn("rollback", FAILED),
+    ],
+    "a notice, a read and a call that needs no undo block no rollback": [
+        Turn(
+            "start plain",
+            UNDONE,
+            "charge alert read log charge.undo.compensate",
+            [CHARGE, ALERT, call("read"), call("log"), FAIL],
+        ),
+    ],
+    "the call of a child does not block the undo of its parent": [
+        Turn("start plain", UNDONE, "charge mail charge.undo.compensate", [CHARGE, child("c", MAIL), FAIL]),
+    ],
+    "the call of a parent blocks the undo of its child": [
+        Turn("start failure", FAILED, "charge mail", [child("c", CHARGE), MAIL, FAIL]),
+        Turn("rollback", UNDONE, "charge.undo.compensate"),
+    ],
+    "a parent waits for the blocked rollback of its child": [
+        Turn("start plain", "running", "charge mail", [child("c", CHARGE, MAIL, FAIL)]),
+        Turn("rollback", CANCELLED_UNDONE, "charge.undo.compensate"),
     ],
     "a notification does not stop the undos": [
         Turn("start plain", "running", "charge", [CHARGE, wait(), attempt(MAIL, step("alert"), FAIL)], NO_MAIL),
         Turn("signal go", UNDONE, "mail! alert charge.undo.compensate"),
     ],
     "the report of a failure holds a call of another tool": [
-        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", [*REPORTING, PAY], NO_BOOK),
+        Turn("start plain", "failed call_failed", "charge book! sorry", [*REPORTING, PAY], NO_BOOK),
+        Turn("rollback", BY_CALL, "charge.undo.compensate"),
         Turn("retry", "running", "charge", faults=FIXED),
         Turn("approve book", "running", "book"),
         Turn("approve pay", "succeeded", "pay"),
     ],
     "a call of another branch holds a new call": [
         Turn("start plain", "running", "charge book!", [CHARGE, both(BOOK, seq(wait(), SORRY))], NO_BOOK),
-        Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),
+        Turn("signal go", "failed call_failed", "sorry"),
+        Turn("rollback", BY_CALL, "charge.undo.compensate"),
         Turn("retry", "running", "charge", [CHARGE, BOOK, MAIL], FIXED),
     ],
     "a hook's call of the compensating tool is held": [

@@ -3,7 +3,7 @@
 act() takes a command for each of several cases, and returns their states once nothing more happens. A command is a
 verb and an argument: start TASK, retry [STEP], cancel, rollback, signal NAME, or one of resolve, resolve_failed, approve,
 deny, gone and stands with a call's name. CHILD/NAME is a call of a child, and CHILD/ the child.
-retry_after_hook is a retry with --allow-after-hook. A pod also takes fresh, resume, resend, adopt or undo NAME OPERATION,
+retry_after_hook is a retry with --allow-after-hook. A pod also takes fresh, resume, resend, keep, adopt or undo NAME OPERATION,
 compensate NAME, and correct NAME, which records that a resolved call failed after all. revise_gone and
 revise_stands change the verdict on an effect whose undo has failed.
 """
@@ -96,11 +96,14 @@ OPERATIONS = """
            o.approval = 'pending' AND o.status = 'prepared' AS pending, @schema@.undo_is_open(o) AS undo_failed, o.undo_state
     FROM @schema@.agent_tasks t JOIN @schema@.agent_runs r USING (tenant_id, task_id)
     JOIN @schema@.tool_operations o USING (run_id) WHERE t.task_id = %s ORDER BY o.created_at, o.operation_id"""
+BLOCKED = """
+    SELECT true FROM @schema@.blocked_rollbacks JOIN @schema@.agent_runs USING (run_id) WHERE task_id = %s"""
 WITH_OPTION = {
     "retry_after_hook": ("retry", "--allow-after-hook", "--allow-succeeded"),
     "fresh": ("retry", "--fresh", "--allow-succeeded"),
     "resume": ("retry", "--resume", "--allow-succeeded"),
     "resend": ("rollback", "--resend"),
+    "keep": ("rollback", "--keep"),
 }
 
 
@@ -167,14 +170,16 @@ class OnPod:
 
     def decisions(self, task):
         """Return the kind and path of everything that waits for an operator, with held calls last."""
-        found, held = [], []
+        found, held, tasks = [], [], {"": task}
         for path, o in self.family(task):
+            if o.tool_name == "holdfast.task" and o.remote_id:
+                tasks[f"{path}{o.step_id}/"] = o.remote_id
             if o.status == "unknown" or o.undo_failed:
                 found.append(("failed undo" if o.undo_failed else "unknown", path + o.step_id))
             elif o.pending:
                 rivals = self.db.one("SELECT @schema@.held_for(%s)", o.operation_id)
                 held.append((" ".join(["held for", *(rival["operation_id"] for rival in rivals)]), path + o.step_id))
-        return found + held
+        return found + [("blocked", path) for path, one in tasks.items() if self.db.sql(BLOCKED, one)] + held
 
     def shown(self, task, keys):
         """Return the keys of the effects that the task's last run builds on, and those that `show` calls left over."""

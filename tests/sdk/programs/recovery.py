@@ -21,6 +21,7 @@ TOOLS = {
     "book": COMPENSATED,
     "mail": {},
     "notify": {"notice": True},
+    "log": {"needs_no_undo": True},
     "undo": {},
     "keyed": COMPENSATED | {"capability": "idempotency_key", "retention_ms": 3_600_000},
     "read": {"capability": "safe_to_repeat", "max_attempts": 2, "max_response_bytes": 1000},

@@ -38,6 +38,8 @@ class Books:
             self.settled_steps.clear()
         if verb == "fresh":
             self.may_repeat |= self.keys("")
+        elif verb == "keep":
+            self.may_remain |= {name for name, keys in self.standing.items() if keys}
         elif verb == "stands":
             self.may_remain.add(name)
             keys = self.standing[name]

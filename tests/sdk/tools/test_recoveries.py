@@ -55,6 +55,8 @@ class Saga:
         for kind, path in self.pod.decisions(self.case):
             if kind == "unknown":
                 return f"resolve {path}"
+            if kind == "blocked":
+                return f"rollback {path}".strip()
             # A child keeps its "c": it cannot adopt a call, so it is approved and its own call adopts.
             number = path.split("/")[-1].strip("ebx")
             same = [rival for rival in kind.split()[2:] if rival.split("/")[2].strip("ebx") == number]

@@ -289,4 +289,5 @@ def test_the_guide_shows_these_applications():
     sources = ["apps/sagas.py", "apps/sagas.mjs", "go/sagas/main.go", "java/apps/Sagas.java"]
     text = " ".join(" ".join((ROOT / "tests/sdk" / name).read_text().split()) for name in sources)
     examples = re.findall(r"```\w+\n(.*?)```", (ROOT / "docs/guides/sagas.md").read_text(), re.DOTALL)
+    examples = [example for example in examples if not example.startswith("holdfast ")]
     assert len(examples) == 7 and all(" ".join(example.split()) in text for example in examples)

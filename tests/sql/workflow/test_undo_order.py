@@ -183,9 +183,9 @@ def test_an_undo_that_is_added_to_a_repeated_safe_call_needs_an_operator(db, run
 
 @pytest.mark.parametrize("ending", ["return", "expiry"])
 def test_a_rollback_waits_for_every_timed_out_attempt(db, run, ending):
+    linger(db, effect(db, run, "irreversible", {}), 60000)
     operation = effect(db, run, "s", {})
     register_undo(db, run, call="s")
-    linger(db, effect(db, run, "irreversible", {}), 60000)
     linger(db, operation, 60000)
     linger(db, operation, 60000, attempt=2)
     end(db, run)

@@ -351,6 +351,8 @@ def test_an_undo_is_left_to_an_operator_if_the_task_answered_a_failure_with_its_
     commit(db, run, intents=[own])
     answered(db, db.dispatch("d1", own["operation_id"])[0])
     end(db, run)
+    assert undo_all(db) == [] and report(db, run)["waiting"]["reason"] == "rollback_blocked"
+    rollback(db)
     if after_failure:
         assert "the task called release itself" in try_to_compensate(db)
     assert undo_all(db) == ([] if after_failure else ["charge.undo"])

@@ -120,7 +120,7 @@ DECLARE
     p @schema@.agent_runs;
 BEGIN
     IF p_query ? 'task' OR p_query @> '{"stopped": true}' OR p_query @> '{"failing": true}'
-       OR @schema@.as_uuid(p_query ->> 'search') IS NOT NULL THEN
+       OR p_query ->> 'bulk' = 'rollback' OR @schema@.as_uuid(p_query ->> 'search') IS NOT NULL THEN
         RETURN false;
     ELSIF p_query ->> 'bulk' = 'retry' THEN
         RETURN @schema@.child_retry_warning(p_run_id) IS NOT NULL;

@@ -20,6 +20,20 @@ BEGIN
                     ELSE ' To send the compensation again, use holdfast rollback --resend.' END));
 END $$;
 
+-- explain_blocked_rollback: returns {reason, message, advice} if a call that stands blocks the run's rollback.
+CREATE OR REPLACE FUNCTION @schema@.explain_blocked_rollback(p_run_id uuid) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT @schema@.wait_reason('rollback_blocked',
+        concat(format('The undo %s is not sent, because the later call %s of tool %s stands and has no undo.',
+                      blocked.undo_tool, blocked.operation_id, blocked.tool_name),
+               ' Waiting behind it: ' || @schema@.behind_rollbacks(ARRAY[p_run_id]) || '.'),
+        format('holdfast rollback %s sends the undos, and with --keep it keeps the effects. If the calls of %s may '
+               'always stand, declare needs_no_undo on that tool.', p_run_id, blocked.tool_name),
+        @schema@.advised('decide_rollback'))
+        FROM @schema@.blocked_rollbacks blocked WHERE blocked.run_id = p_run_id);
+END $$;
+
 -- explain_rollback: returns {reason, message, advice} if the rollback of this run waits, or else NULL.
 CREATE OR REPLACE FUNCTION @schema@.explain_rollback(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -28,8 +42,8 @@ DECLARE
     v_task      text := v_obstacle ->> 'task_id';
     v_operation text := v_obstacle ->> 'operation_id';
 BEGIN
-    IF v_obstacle IS NULL THEN
-        RETURN NULL;
+    IF v_obstacle IS NULL OR @schema@.is_blocked_rollback(p_run_id) THEN
+        RETURN @schema@.explain_blocked_rollback(p_run_id);
     END IF;
     CASE v_obstacle ->> 'reason'
     WHEN 'open_task' THEN

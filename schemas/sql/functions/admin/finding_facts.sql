@@ -95,7 +95,7 @@ BEGIN
         'expired_records', @schema@.recently_expired_records(),
         'pod_problems', @schema@.reported_problems(), 'overridden_queues', @schema@.overridden_queues(),
         'failed_undos', @schema@.failed_undos_by_tool(), 'failed_handlers', @schema@.failed_handlers(1000),
-        'recent_deploys', @schema@.recent_deploys(),
+        'recent_deploys', @schema@.recent_deploys(), 'blocked_rollbacks', @schema@.blocked_rollbacks_by_tool(),
         'purge_lag_seconds', @schema@.purge_lag(), 'toast', @schema@.toast_use(),
         'errors', ARRAY(SELECT to_jsonb(p) FROM @iface@.workflow_problems() p WHERE p.error IS NOT NULL),
         'contradicted', (SELECT jsonb_object_agg(tool ->> 'tool', tool -> 'contradicted')

@@ -15,7 +15,7 @@ DECLARE
     v_ids    uuid[];
 BEGIN
     IF p_query ? 'bulk' AND p_query -> 'label' -> 0 IS NOT NULL AND v_status <> 'succeeded'
-       AND NOT p_query ?| '{run,task,key,parent,failing,stopped,executing}' AND v_run IS NULL THEN
+       AND NOT p_query ?| '{run,task,key,parent,failing,stopped,executing,rollback_blocked}' AND v_run IS NULL THEN
         v_ids := @schema@.labelled_candidates(p_query);
         p_query := p_query || jsonb_strip_nulls(jsonb_build_object('run', v_ids));
     END IF;
@@ -30,6 +30,8 @@ BEGIN
         v_ids := ARRAY(
             SELECT r.run_id FROM @schema@.agent_runs r
              WHERE r.tenant_id = ANY (@schema@.tenants()) AND r.task_id = p_query ->> 'task');
+    ELSIF p_query @> '{"rollback_blocked": true}' AND p_query ->> 'bulk' IS DISTINCT FROM 'retry' THEN
+        v_ids := ARRAY(SELECT b.run_id FROM @schema@.blocked_rollbacks b ORDER BY b.run_id);
     ELSIF p_query @> '{"failing": true}' THEN
         v_ids := coalesce(@schema@.open_descendants((p_query ->> 'below')::uuid), @schema@.failing_candidates());
     ELSIF p_query @> '{"stopped": true}' OR p_query ?| '{key,parent}' OR p_query @> '{"executing": true}' THEN
@@ -169,7 +171,7 @@ END $$;
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, build, tenant, task, search, label
 -- (["key=value" or "key"]), run ([IDs]), key, stopped, failing (with below: of that run and its descendants),
 -- tool (see has_unsuccessful_call), parent (a run ID), children, executing, order ("oldest" reverses it),
--- since, until, ended_since, last_only, continued, bulk (bulk.sql), rolled_back (false in a
+-- since, until, ended_since, last_only, continued, bulk (bulk.sql), rollback_blocked, rolled_back (false in a
 -- bulk retry unless it is given). With "failures", each item also has
 -- its cursor and its failure as JSON text. A call examines a bounded number of runs, so a short page can have a
 -- next one. "rollback_counts" adds rollback_counts() to the runs whose rollback has ended.
@@ -256,6 +258,8 @@ BEGIN
                         SELECT k.parent_run_id FROM @schema@.child_runs k WHERE k.run_id = r.run_id))
                AND (NOT p_query ? 'children' -- see child_task_id(); child_runs lacks retries and earlier links
                     OR (p_query -> 'children')::boolean = (r.task_id ~ '^child:[0-9a-f-]{36}:'))
+               AND (NOT p_query ? 'rollback_blocked'
+                    OR (p_query -> 'rollback_blocked')::boolean = @schema@.is_blocked_rollback(r.run_id))
                AND (v_undone IS NULL OR v_undone = (@schema@.listed_rollback(r.run_id, r.status) IS NOT NULL))
              ORDER BY u.n LIMIT v_page.size + 1 - cardinality(v_found)
         LOOP

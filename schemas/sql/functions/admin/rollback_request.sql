@@ -46,12 +46,15 @@ END $$;
 -- Starts the rollback of {tenant, task}, or of {run}, which must be the last of its retry chain. With {cancel: true, request_id,
 -- source}, an active run is cancelled in the same transaction, and one that has succeeded is left alone. {by, reason} are
 -- recorded. {resend: true} instead sends the failed compensations of the run's rollback again. {dry_run: true} changes nothing.
+-- A blocked rollback goes on as an operator's, or with {keep: true} records the remaining effects as standing.
 -- {quick: true} does not count a large rollback under the locks; see current_summary().
 -- Returns {outcome, detail, run_id, task_id, status, rollback}.
 -- The dry run of a child's cancellation also has parent, as in admin_cancel_undos().
 -- Outcomes: ok; cancelled; exists (it is in progress, or has ended and nothing is left); missing; run_mismatch; task_active;
---           already_terminal; not_allowed (erased, a child whose parent has its result, or nothing to resend); those of cancel().
--- Errors: 22023, 25001, 55P03. Locks: task, run; then as cancel(). None for a dry run, or if it has already ended.
+--           already_terminal; not_allowed (erased, a child whose parent has its result, or nothing to resend or keep);
+--           those of cancel().
+-- Errors: 22023, 25001, 55P03. Locks: task, run, blocked rollback; then as cancel().
+-- None for a dry run, or if it has already ended.
 CREATE OR REPLACE FUNCTION @iface@.admin_rollback(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -66,6 +69,7 @@ DECLARE
     v_run    uuid := p_query ->> 'run';
     v_cancel boolean := p_query @> '{"cancel": true}';
     v_resend boolean := p_query @> '{"resend": true}';
+    v_keep   boolean := p_query @> '{"keep": true}';
     v_dry    boolean := p_query @> '{"dry_run": true}';
     v_answer text[]; -- outcome and detail
     r        record;
@@ -89,13 +93,19 @@ BEGIN
     WHERE k.tenant_id = v_tenant AND k.task_id = v_task AND (FOUND OR v_dry);
     v_run := CASE WHEN v_cancel THEN @schema@.current_run(v_run) ELSE v_run END;
     PERFORM FROM @schema@.agent_runs x WHERE x.run_id = v_run AND NOT v_dry FOR NO KEY UPDATE;
-    SELECT x.first_run_id, x.status, x.status IN ('pending', 'running') AS active INTO r
+    PERFORM FROM @schema@.blocked_rollbacks x WHERE x.run_id = v_run AND NOT v_dry FOR UPDATE;
+    SELECT x.first_run_id, x.status, x.status IN ('pending', 'running') AS active,
+           @schema@.is_blocked_rollback(v_run) AND NOT v_resend AS blocked INTO r
     FROM @schema@.agent_runs x WHERE x.run_id = v_run;
 
     v_answer := CASE
         WHEN NOT FOUND AND @schema@.purged_target(v_tenant, v_task, (p_query ->> 'run')::uuid) IS NOT NULL
             THEN ARRAY['missing', 'the task has ended and was purged']
         WHEN NOT FOUND THEN ARRAY['missing', 'there is no such task or run; check the spelling and the tenant']
+        WHEN r.blocked THEN ARRAY['ok', NULL]
+        WHEN v_keep THEN CASE WHEN (SELECT b.keeps FROM @schema@.rollbacks b WHERE b.run_id = v_run)
+                              THEN ARRAY['exists', 'the effects of the run are already kept']
+                              ELSE ARRAY['not_allowed', 'the run has no blocked rollback'] END
         WHEN @schema@.last_link(r.first_run_id) <> r.first_run_id
             THEN ARRAY['not_allowed', 'the run has continued as new, which makes its effects final']
         WHEN @schema@.last_of_chain(r.first_run_id) <> v_run
@@ -116,6 +126,8 @@ BEGIN
     IF v_answer[1] IN ('ok', 'cancelled') AND NOT v_dry THEN
         IF v_resend THEN
             PERFORM @schema@.resend_compensations(v_run, p_query ->> 'by', p_query ->> 'reason');
+        ELSIF r.blocked THEN
+            PERFORM @schema@.decide_rollback(v_run, v_keep, p_query ->> 'by', p_query ->> 'reason');
         ELSIF r.active THEN
             SELECT ARRAY[c.outcome, NULL], c.status INTO v_answer, r.status
             FROM @iface@.cancel(ARRAY[v_tenant], ARRAY[v_task], ARRAY[p_query ->> 'request_id'], '{true}', ARRAY['rollback:' || v_task],
@@ -128,11 +140,17 @@ BEGIN
             UPDATE @schema@.rollbacks b SET since = NULL WHERE b.run_id = v_run AND b.ended_at IS NULL;
         END IF;
     END IF;
+    IF v_answer[1] IN ('ok', 'cancelled', 'exists') AND NOT (v_dry OR v_resend OR v_keep) THEN
+        PERFORM @schema@.lift_guards(v_run, p_query ->> 'by', p_query ->> 'reason');
+    END IF;
     document := jsonb_build_object('outcome', v_answer[1], 'detail', v_answer[2], 'run_id', v_run,
                'task_id', v_task, 'status', r.status,
                'rollback', CASE WHEN v_answer[1] IN ('ok', 'cancelled', 'exists') THEN @schema@.current_summary(v_run,
                    (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = v_run AND b.ended_at IS NULL), NULL,
                    p_query @> '{"quick": true}') END);
+    IF v_keep THEN
+        document := document || '{"keep": true}';
+    END IF;
     IF v_dry AND v_answer[1] = 'cancelled' AND @schema@.waiting_parent(v_run) IS NOT NULL THEN
         document := document || jsonb_build_object('parent', @schema@.parent_consequences(v_run,
             ARRAY(SELECT jsonb_array_elements(document #> '{rollback,calls}'))));

@@ -78,6 +78,12 @@ BEGIN
        FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)
       WHERE i.kind = 'tool' AND i.declaration ? 'approval' HAVING count(*) > 0;
 
+    IF (SELECT true FROM @schema@.blocked_rollbacks b ORDER BY b.run_id LIMIT 1) THEN
+        PERFORM @schema@.release_for_tools(array_agg(i.name))
+           FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)
+          WHERE i.kind = 'tool' AND @schema@.declares_no_undo(i.declaration) HAVING count(*) > 0;
+    END IF;
+
     -- "served": false marks a build that has connected while the pod still executes another.
     PERFORM @schema@.keep_pod_handlers(t, p_pod, array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)

@@ -167,3 +167,10 @@ BEGIN
                      SELECT * FROM @schema@.tool_operations op WHERE op.compensates = v_plan.waits_for) blocker
         WHERE @schema@.stalls_rollback(blocker));
 END $$;
+
+-- is_blocked_rollback: returns whether a call that stands blocks the run's rollback; see blocked_rollbacks.sql.
+CREATE OR REPLACE FUNCTION @schema@.is_blocked_rollback(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.blocked_rollbacks blocked WHERE blocked.run_id = p_run_id);
+END $$;

@@ -83,7 +83,10 @@ DECLARE
 BEGIN
     IF v_advanced_at IS NULL THEN
         RETURN false;
-    ELSIF @schema@.follows_plan(p_run_id) THEN
+    ELSIF @schema@.is_blocked_rollback(p_run_id) THEN
+        v_advanced_at := '-infinity';
+    END IF;
+    IF @schema@.follows_plan(p_run_id) THEN
         RETURN @schema@.plan_is_sending(p_run_id, v_advanced_at > statement_timestamp() - interval '1 minute');
     END IF;
     v_family := @schema@.chain_family(p_run_id);

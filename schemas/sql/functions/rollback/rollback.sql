@@ -223,16 +223,18 @@ BEGIN
 END $$;
 
 -- start_rollback: stores a rollback of the run, and queues its follow-up. p_by is the operator, or NULL if the rollback
--- is automatic or the task requested it. The caller holds the run's lock, and has checked that it is not rolling back.
-CREATE OR REPLACE FUNCTION @schema@.start_rollback(p_t timestamptz, p_run_id uuid, p_by text, p_reason text)
-RETURNS void
+-- is automatic or the task requested it. For p_guarded, see blocked_rollbacks.sql.
+-- The caller holds the run's lock, and has checked that it is not rolling back.
+CREATE OR REPLACE FUNCTION @schema@.start_rollback(p_t timestamptz, p_run_id uuid, p_by text, p_reason text,
+    p_guarded boolean DEFAULT false) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    INSERT INTO @schema@.rollbacks (run_id, requested_by, reason, started_at, advanced_at, since)
-    VALUES (p_run_id, p_by, p_reason, p_t, p_t, CASE WHEN p_by IS NULL THEN @schema@.completed_before(p_run_id) END)
+    INSERT INTO @schema@.rollbacks (run_id, requested_by, reason, started_at, advanced_at, guarded, since)
+    VALUES (p_run_id, p_by, p_reason, p_t, p_t, p_guarded,
+            CASE WHEN p_by IS NULL THEN @schema@.completed_before(p_run_id) END)
     ON CONFLICT (run_id) DO UPDATE
     SET requested_by = p_by, reason = p_reason, started_at = p_t, advanced_at = p_t, ended_at = NULL,
-        since = excluded.since;
+        since = excluded.since, guarded = p_guarded, keeps = false;
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT 'rollback', run.run_id, run.tenant_id FROM @schema@.agent_runs run WHERE run.run_id = p_run_id;
 END $$;
@@ -245,7 +247,8 @@ CREATE OR REPLACE FUNCTION @schema@.start_declared_rollbacks(p_t timestamptz, p_
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     PERFORM @schema@.start_rollback(p_t, ended.run_id, NULL,
-                CASE WHEN ended.undos THEN 'the task registered undos' ELSE 'rollback_on = ' || ended.policy END)
+                CASE WHEN ended.undos THEN 'the task registered undos' ELSE 'rollback_on = ' || ended.policy END,
+                @schema@.began_with_guard(ended.run_id))
     FROM (SELECT run.run_id, registered.undos,
                  (SELECT rollback_on
                   FROM unnest(@schema@.failure_option(run.handler, 'rollback_on',

@@ -117,14 +117,16 @@ BEGIN
 END $$;
 
 -- undo_page: does one step of the stage undo. It passes up to a page of finished effects, and stops at the first
--- unfinished one. If that is pending, it marks it as due.
+-- unfinished one. If that is pending, it marks it as due or as standing, or blocks the rollback.
 -- Locks: as lock_effects() for that effect, and only to mark it.
 CREATE OR REPLACE FUNCTION @schema@.undo_page(p @schema@.rollback_plans) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     -- A run that goes on after its request can still add an undo to a call.
-    v_changed boolean := p.revision <> (SELECT run.revision FROM @schema@.agent_runs run WHERE run.run_id = p.run_id);
-    v_effect  @schema@.planned_effects;
+    v_changed  boolean := p.revision <> (SELECT run.revision FROM @schema@.agent_runs run WHERE run.run_id = p.run_id);
+    v_effect   @schema@.planned_effects;
+    v_rollback @schema@.rollbacks;
+    v_guard    text;
 BEGIN
     p.has_undos := p.has_undos OR (v_changed AND @schema@.has_undos(p.root));
     FOR n IN 1 .. @schema@.rollback_page() LOOP
@@ -144,10 +146,21 @@ BEGIN
     IF v_effect.state <> 'pending' THEN
         RETURN p;
     END IF;
+    SELECT * INTO v_rollback FROM @schema@.rollbacks rollback_row WHERE rollback_row.run_id = p.run_id;
+    v_guard := CASE WHEN v_rollback.guarded THEN @schema@.guard_planned_effect(p, v_effect) ELSE 'clear' END;
+    IF v_guard <> 'clear' THEN
+        p.waiting := v_guard = 'blocked';
+        RETURN p;
+    END IF;
     IF @schema@.lock_effects(ARRAY[v_effect.operation_id, v_effect.call_id],
                              (@schema@.planned_family(p, ARRAY[v_effect.operation_id]))[2:]) THEN
         IF @schema@.judge_effect(p, v_effect) = v_effect THEN -- unchanged while it was not locked
-            PERFORM @schema@.start_undo(p.run_id, v_effect.call_id);
+            IF v_rollback.keeps THEN
+                PERFORM @schema@.keep_effect(v_rollback, v_effect.call_id);
+                p.waiting := false;
+            ELSE
+                PERFORM @schema@.start_undo(p.run_id, v_effect.call_id);
+            END IF;
         END IF;
     END IF;
     RETURN p;
@@ -196,7 +209,7 @@ BEGIN
 END $$;
 
 -- follow_rollback_plan: does one step of a wide rollback, with a new plan if the stored one is missing or outdated.
--- Returns ended, waiting or more, as advance_rollback() does.
+-- Returns ended, waiting, blocked or more, as advance_rollback() does.
 CREATE OR REPLACE FUNCTION @schema@.follow_rollback_plan(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -234,7 +247,10 @@ BEGIN
     IF v_plan IS DISTINCT FROM v_stored THEN
         PERFORM @schema@.store_plan(v_plan);
     END IF;
-    RETURN CASE WHEN v_plan.ended_at IS NOT NULL THEN 'ended' WHEN v_plan.waiting THEN 'waiting' ELSE 'more' END;
+    RETURN CASE WHEN v_plan.ended_at IS NOT NULL THEN 'ended'
+                WHEN NOT v_plan.waiting THEN 'more'
+                WHEN @schema@.is_blocked_rollback(p_run_id) THEN 'blocked'
+                ELSE 'waiting' END;
 END $$;
 
 -- store_plan: writes the plan's row, in place of the run's earlier one.

@@ -21,16 +21,20 @@ BEGIN
     PERFORM @schema@.send_undo_event(p_operation_id);
 END $$;
 
--- advance_rollback: marks the next effect as due, or ends the rollback. Returns ended, waiting, or more if it can go on
--- at once. The caller holds the lock of its follow-up.
+-- advance_rollback: marks the next effect as due, or ends the rollback. Returns ended, waiting, blocked, or more if it
+-- can go on at once. The caller holds the lock of its follow-up.
 -- Locks: tasks, leases, runs and operations of the family (SKIP LOCKED), and only when nothing has to be waited for.
 CREATE OR REPLACE FUNCTION @schema@.advance_rollback(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_chains uuid[];
-    v_since  timestamptz;
-    v_now    timestamptz;
-    v_effect @schema@.tool_operations;
+    v_chains   uuid[];
+    v_rollback @schema@.rollbacks;
+    v_now      timestamptz;
+    v_effect   @schema@.tool_operations;
+    v_call     @schema@.tool_operations;
+    v_state    text;
+    v_kept     @schema@.tool_operations[];
+    v_blocker  text;
 BEGIN
     IF @schema@.follows_plan(p_run_id) THEN
         RETURN @schema@.follow_rollback_plan(p_run_id);
@@ -42,16 +46,29 @@ BEGIN
     IF NOT v_chains @> @schema@.rollback_chains(p_run_id) OR @schema@.rollback_obstacle(v_chains) IS NOT NULL THEN
         RETURN 'waiting'; -- changed before the locks were taken
     END IF;
-    v_since := (SELECT rollback_row.since FROM @schema@.rollbacks rollback_row WHERE rollback_row.run_id = p_run_id);
-    FOR v_effect IN SELECT * FROM @schema@.rollback_order(v_chains, v_since) LOOP
-        v_effect := @schema@.rollback_call(v_effect);
-        CONTINUE WHEN @schema@.rollback_state(v_effect) <> 'pending';
-        PERFORM @schema@.start_undo(p_run_id, v_effect.operation_id);
+    SELECT * INTO v_rollback FROM @schema@.rollbacks rollback_row WHERE rollback_row.run_id = p_run_id;
+    FOR v_effect IN SELECT * FROM @schema@.rollback_order(v_chains, v_rollback.since) LOOP
+        v_call := @schema@.rollback_call(v_effect);
+        v_state := @schema@.rollback_state(v_call);
+        IF v_state = 'kept' AND v_rollback.guarded THEN
+            v_kept := v_kept || v_effect;
+        END IF;
+        CONTINUE WHEN v_state <> 'pending';
+        IF v_rollback.keeps THEN
+            PERFORM @schema@.keep_effect(v_rollback, v_call.operation_id);
+            CONTINUE;
+        END IF;
+        v_blocker := @schema@.blocking_call(v_effect, v_kept);
+        IF v_blocker IS NOT NULL THEN
+            PERFORM @schema@.block_rollback(p_run_id, v_blocker, v_call.operation_id);
+            RETURN 'blocked';
+        END IF;
+        PERFORM @schema@.start_undo(p_run_id, v_call.operation_id);
         RETURN 'waiting';
     END LOOP;
     v_now := clock_timestamp();
     PERFORM @schema@.mark_undone(v_now, @schema@.undone_operations(v_chains, true));
-    PERFORM @schema@.end_rollback(v_now, p_run_id, @schema@.rollback_summary(p_run_id, v_since));
+    PERFORM @schema@.end_rollback(v_now, p_run_id, @schema@.rollback_summary(p_run_id, v_rollback.since));
     RETURN 'ended';
 END $$;
 
@@ -72,6 +89,8 @@ BEGIN
             o_done := o_done || v_followup.id;
             o_runs := o_runs || ARRAY(SELECT woken.run_id FROM @schema@.ready woken
                                       WHERE woken.run_id = v_followup.run_id);
+        WHEN 'blocked' THEN -- release_rollbacks() queues another follow-up
+            o_done := o_done || v_followup.id;
         WHEN 'more' THEN -- a pod goes on at once only after a follow-up that is done
             o_done := o_done || v_followup.id;
             WITH next AS (INSERT INTO @schema@.followups (kind, subject, tenant_id, due_at)

@@ -77,6 +77,9 @@ BEGIN
     DELETE FROM @schema@.planned_effects planned WHERE planned.key = v_effect.key;
     v_effect := @schema@.judge_effect(p, v_effect);
     INSERT INTO @schema@.planned_effects SELECT (v_effect).*;
+    IF v_effect.state = 'kept' THEN
+        PERFORM @schema@.plan_blocker(p, o);
+    END IF;
 END $$;
 
 -- plan_cleanups: indexes an operation by which the task itself may have done the work of a compensating tool, so that

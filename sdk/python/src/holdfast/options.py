@@ -100,6 +100,7 @@ class TransactionalToolOptions(TypedDict, total=False):
     max_in_flight: int
     """Calls at a time on each pod. Default: 8, because each takes a connection from the application's pool."""
     hold_on_failure: bool
+    needs_no_undo: bool
     max_in_flight_total: int
     max_response_bytes: int
     rate_per_s: int
@@ -228,6 +229,8 @@ class ToolOptions(TypedDict, total=False):
     """How long a call counts against the budget after it is settled. Default: 86400000 ms."""
     on_cancel: Literal["finish", "remote_cancel", "compensate"]
     """What happens to an operation in flight when its run is cancelled. Default: finish."""
+    needs_no_undo: bool
+    """Its calls may stand when earlier work is undone, so they do not block an automatic rollback."""
     compensate_tool: str
     """The tool that undoes an effect of this one."""
     compensate_request: str

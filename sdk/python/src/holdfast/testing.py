@@ -104,6 +104,7 @@ class Call:
     _lookups_left: int = _MAX_IDLE_WAKES  # before a run counts as blocked
     _settled: tuple[int, int] | None = None  # the time, and a sequence number
     _created: int = 0  # a sequence number
+    _decided: int = 0  # that of its decision
     _version: int = 1
     _detached: bool = False
     _intent: Object = field(default_factory=dict)
@@ -197,6 +198,9 @@ class Run[Out]:
         self._parent: Run[Any] | None = None
         self._hook_of: Run[Any] | None = None
         self._rolling_back = False
+        self._guarded = False  # the rollback is automatic
+        self._blocked_by_call = False
+        self._decided = 0  # the sequence number of its latest decision
         self._has_succeeded = False  # and has not been rolled back since
         self._key: tuple[str | None, int] = None, 1  # the concurrency key and its limit
         self._entity_key: tuple[str, str] | None = None  # the entity's name and the event's key
@@ -321,7 +325,7 @@ class Run[Out]:
         if self._parent and any(c.child is self and c._remains() and not c._detached for c in self._parent._effects):
             raise ValueError("the parent task relies on this child; roll back the parent")
         self._end("cancelled", {"reason": "cancelled"})
-        self._rolling_back = True
+        self._rolling_back, self._guarded = True, False
         self._runner._settle()
 
     def undone(self, name: str, *, gone: bool = True) -> None:
@@ -438,6 +442,7 @@ class Run[Out]:
             any(call._registered for call in self._effects) or ("failure" if status == "failed" else "cancel") in causes
         )
         self._has_succeeded |= status == "succeeded" and not self._parent
+        self._guarded |= not self._rolling_back
         self._rolling_back |= wanted and status != "succeeded" and not self._diverged and not self._has_succeeded
         hook = self._task.options.get("on_failure")
         hooked = status == "failed" or (status == "cancelled" and self._task.options.get("hook_on_cancel"))
@@ -480,6 +485,7 @@ class Run[Out]:
     def _advance_rollback(self) -> bool:
         """Start the next compensation, or end the rollback. Return False if it has to wait."""
         family, self.rolled_back = self._family(), False
+        was_blocked, self._blocked_by_call = self._blocked_by_call, False
         for child in family[1:]:  # this rollback takes over the compensations of one that has ended
             child._rolling_back &= child.status == "running" or child._is_sending_undos()
         if any(run._is_unsettled() or (run.status == "running" and run is not self) for run in family):
@@ -487,6 +493,9 @@ class Run[Out]:
         pending = [(run, call) for run in family for call in run._effects if call._remains() and not call._undo]
         for run, call in sorted(pending, key=lambda pair: (-pair[1]._created, -pair[1]._nth)):
             if call._registered or self._runner._options(call).get("compensate_tool"):
+                if run._is_undo_blocked(call):
+                    self._blocked_by_call = True
+                    return not was_blocked
                 later = [other for _, other in pending if other._created > call._created and not other._registered]
                 run._start_undo(call, later)
                 return True
@@ -503,6 +512,30 @@ class Run[Out]:
             if call.tool == _ROLLBACK and call.status == "prepared":
                 call.status = "succeeded"
         return True
+
+    def _is_undo_blocked(self, call: Call) -> bool:
+        """Return whether an automatic rollback stops before the call's undo, because a later call stands."""
+        line: list[Run[Any]] = [self]
+        while (parent := line[-1]._parent) and line[-1] in parent._family():
+            line.append(parent)
+        while not line[-1]._rolling_back:
+            line.pop()
+        if not all(run._guarded for run in line if run._rolling_back):
+            return False
+        return any(run._blocks_undos(later) for run in line for later in run._effects if later._decided > call._decided)
+
+    def _blocks_undos(self, call: Call) -> bool:
+        def is_cleanup_of(effect: Call) -> bool:
+            undo = effect._registered
+            if undo and (undo["tool"], undo["request"]) == (call.tool, call.request):
+                return True
+            return self._runner._options(effect).get("compensate_tool") == call.tool
+
+        options = self._runner._options(call)
+        if call._registered or options.get("compensate_tool") or options.get("needs_no_undo"):
+            return False
+        stands = call._remains() and not call.tool.startswith("holdfast.") and self._is_effect(call)
+        return stands and not any(map(is_cleanup_of, self._effects))
 
     def _compensate(self, call: Call) -> None:
         """Undo a call that has succeeded after the cancellation."""
@@ -577,6 +610,8 @@ class Run[Out]:
         if "after" in undo:
             created, nth = max(((c._created, c._nth) for c in self._effects if c.name == undo["after"]), default=(0, 0))
             self._effects[-1]._created, self._effects[-1]._nth = created, nth + undo["nth"]
+            earlier = (c._decided for c in self._effects if c.name == undo["after"])
+            self._effects[-1]._decided = max(earlier, default=0)
 
     def _register(self, intent: Object) -> None:
         call = self.calls[intent["id"]] = self._planned(intent)
@@ -587,9 +622,9 @@ class Run[Out]:
         if call.status != "prepared":
             return
         if call.tool == _ROLLBACK:
-            self._rolling_back = True
+            self._rolling_back, self._guarded = True, False
             return
-        call._created, call._intent = next(self._runner._sequence), intent
+        call._created, call._decided, call._intent = next(self._runner._sequence), self._decided, intent
         self._effects.append(call)
         if call.tool == _UNDO:
             call.status = "succeeded"
@@ -706,7 +741,7 @@ class Run[Out]:
 
     def _is_blocked(self) -> bool:
         waits = any(call.status == "unknown" or call.approval == "pending" for call in self.calls.values())
-        return waits or any(call._undo_failed() for call in self._effects)
+        return waits or self._blocked_by_call or any(call._undo_failed() for call in self._effects)
 
     def _has_result(self) -> bool:
         """Return whether its parent may continue. The response to a failure must not overtake an undo."""
@@ -766,6 +801,7 @@ class Run[Out]:
         self._consumed.update(decision.get("consume", ()))
         self._listen = decision.get("listen", [])
         self._match_events()
+        self._decided = next(self._runner._sequence)
         for undo in decision.get("undos", ()):
             self._register_undo(undo)
         for intent in decision.get("intents", ()):

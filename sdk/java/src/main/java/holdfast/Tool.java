@@ -367,6 +367,11 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
         return with("on_cancel", value);
     }
 
+    /** Its calls may stand when earlier work is undone, so they do not block an automatic rollback. */
+    public Tool<I, O> needsNoUndo() {
+        return with("needs_no_undo", true);
+    }
+
     /** The tool that undoes an effect of this one. */
     public Tool<I, O> compensateTool(String value) {
         return with("compensate_tool", value);

@@ -32,6 +32,7 @@ public final class Call {
     long settledMs;
     long settledSequence; // 0 until then
     long created; // a sequence number
+    long decided; // that of its decision
     JsonNode intent;
     int nth; // orders the undos that new code has added after one effect
     String step = ""; // of an undo: its step, if that last executed before the undo was sent

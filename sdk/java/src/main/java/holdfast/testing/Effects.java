@@ -30,12 +30,15 @@ final class Effects {
     Effects hookOf;
     boolean afterHook; // the next retry is allowed despite a failure hook
     boolean rollingBack;
+    boolean guarded; // the rollback is automatic
+    long decided; // the sequence number of the latest decision
     boolean diverged;
     boolean rolledBack; // the latest run
     boolean hasSucceeded; // and has not been rolled back since
 
     private final Runner runner;
     private final TestRun<?> run;
+    private boolean blockedByCall;
 
     Effects(Runner runner, TestRun<?> run) {
         this.runner = runner;
@@ -256,6 +259,7 @@ final class Effects {
 
     private boolean isBlocked() {
         return run.calls().values().stream().anyMatch(call -> call.status.equals("unknown") || call.awaitsApproval())
+                || blockedByCall
                 || all.stream().anyMatch(Call::undoFailed);
     }
 
@@ -268,6 +272,8 @@ final class Effects {
     /** Starts the next compensation, or ends the rollback. Returns false if it has to wait. */
     boolean advanceRollback() {
         List<Effects> family = family();
+        boolean wasBlocked = blockedByCall;
+        blockedByCall = false;
         rolledBack = false;
         for (Effects child : family.subList(1, family.size())) {
             // This rollback takes over the compensations of a child that has ended.
@@ -285,6 +291,10 @@ final class Effects {
             Call call = pending.get(i);
             if (call.registered != null
                     || !runner.dispatcher.option(call, "compensate_tool").isEmpty()) {
+                blockedByCall = call.owner.effects.isUndoBlocked(call);
+                if (blockedByCall) {
+                    return !wasBlocked;
+                }
                 startUndo(call, pending.subList(i + 1, pending.size()));
                 return true;
             }
@@ -297,6 +307,42 @@ final class Effects {
         rollingBack = false;
         requests().stream().filter(Call::isOpen).forEach(call -> call.settle(true, NullNode.instance));
         return true;
+    }
+
+    /** Returns whether an automatic rollback stops before the call's undo, because a later call stands. */
+    private boolean isUndoBlocked(Call call) {
+        List<Effects> line = new ArrayList<>(List.of(this));
+        for (Call start = startedBy;
+                start != null && start.owner.effects.family().contains(this);
+                start = start.owner.effects.startedBy) {
+            line.add(start.owner.effects);
+        }
+        while (!line.getLast().rollingBack) {
+            line.removeLast();
+        }
+        return line.stream().noneMatch(member -> member.rollingBack && !member.guarded)
+                && line.stream()
+                        .flatMap(member -> member.all.stream().filter(member::blocksUndos))
+                        .anyMatch(later -> later.decided > call.decided);
+    }
+
+    private boolean blocksUndos(Call call) {
+        boolean lacksUndo = call.registered == null
+                && runner.dispatcher.option(call, "compensate_tool").isEmpty()
+                && !runner.dispatcher.option(call, "needs_no_undo").equals("true");
+        return lacksUndo
+                && call.remains()
+                && !call.tool.startsWith("holdfast.")
+                && isEffect(call)
+                && all.stream().noneMatch(effect -> isCleanupOf(effect, call));
+    }
+
+    private boolean isCleanupOf(Call effect, Call call) {
+        JsonNode undo = effect.registered;
+        return undo != null
+                        && undo.get("tool").asText().equals(call.tool)
+                        && Json.equal(undo.get("request"), call.request)
+                || runner.dispatcher.option(effect, "compensate_tool").equals(call.tool);
     }
 
     /** Returns the rollbacks that the latest run has asked for. */

@@ -335,6 +335,7 @@ public final class TestRun<O> {
         }
         end("cancelled", Json.object("reason", "cancelled"));
         effects.rollingBack = true;
+        effects.guarded = false;
         runner.settle();
     }
 
@@ -534,6 +535,7 @@ public final class TestRun<O> {
         String causes = task.options().getOrDefault("rollback_on", "never").toString();
         boolean wanted = causes.contains(status.equals("failed") ? "failure" : "cancel") || effects.hasUndos();
         effects.hasSucceeded |= status.equals("succeeded") && effects.startedBy == null;
+        effects.guarded |= !effects.rollingBack;
         effects.rollingBack |= wanted && !status.equals("succeeded") && !effects.diverged && !effects.hasSucceeded;
         if (task.options().get("on_failure") instanceof String name
                 && (status.equals("failed")
@@ -558,6 +560,7 @@ public final class TestRun<O> {
                     .filter(call -> call.name.equals(undo.get("after").asText()))
                     .reduce((older, newer) -> newer);
             late.created = after.map(call -> call.created).orElse(0L);
+            late.decided = after.map(call -> call.decided).orElse(0L);
             late.nth = after.map(call -> call.nth).orElse(0) + undo.get("nth").asInt();
         }
     }
@@ -576,10 +579,12 @@ public final class TestRun<O> {
             call.stands = false;
         }
         effects.rollingBack |= call.tool.equals(Call.ROLLBACK) && call.isOpen();
+        effects.guarded = false;
         if (!call.isOpen() || call.tool.equals(Call.ROLLBACK)) {
             return;
         }
         call.created = ++runner.sequence;
+        call.decided = effects.decided;
         effects.all.add(call);
         if (call.tool.equals(Call.UNDO)) {
             call.status = "succeeded";
@@ -721,6 +726,7 @@ public final class TestRun<O> {
         next.path("consume").forEach(consumed::add);
         signals.removeIf(signal -> consumed.contains(signal.get("signal_id")));
         matchEvents();
+        effects.decided = ++runner.sequence;
         next.path("undos").forEach(this::registerUndo);
         next.path("intents").forEach(this::register);
         next.path("cancel").forEach(name -> cancelChild(calls.get(name.asText())));
