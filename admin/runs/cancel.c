@@ -1,6 +1,8 @@
 // Applies cancellations, several in each transaction, and lists or omits the undos that they start.
 #include "admin/runs/control_int.h"
 
+#include "fence/calls/builds.h"
+
 struct admin_reply admin_cancel_preview(struct admin *a, const struct json_value *request)
 {
     return admin_act(a, &query_cancel_undos, admin_repair_query(a, request));
@@ -55,7 +57,10 @@ static enum outcome send_cancels(struct admin *a, void *context, size_t first, s
     const struct batch *batch = context;
     struct admin_reply *const *replies = batch->replies + first;
     struct fence_cancel_result *results;
-    enum outcome outcome = fence_cancel(a->lane, batch->items + first, count, a->arena, &results);
+    enum outcome outcome =
+        builds_replay_before_cancel(a->lane, batch->items + first, count, NULL, NULL);
+    if (outcome == OUTCOME_OK)
+        outcome = fence_cancel(a->lane, batch->items + first, count, a->arena, &results);
     if (outcome != OUTCOME_OK)
         return outcome;
     for (size_t i = 0; i < count; i++) {
@@ -73,6 +78,19 @@ static enum outcome send_cancels(struct admin *a, void *context, size_t first, s
         for (size_t i = 0; i < count; i++)
             (void)add_undos(a, replies + i, 1, batch->requests + first + i);
     return OUTCOME_OK;
+}
+
+struct admin_reply admin_cancel_with_rollback(struct admin *a, const struct json_value *request,
+                                              const char *via, const char *by)
+{
+    struct message m;
+    if (!control_decode(a, request, via, by, &m))
+        return a->failure;
+    const struct fence_cancel_item item = fence_cancel_item_of(&m);
+    enum outcome outcome = control_connect(a, via);
+    if (outcome == OUTCOME_OK)
+        outcome = builds_replay_before_cancel(a->lane, &item, 1, NULL, NULL);
+    return outcome == OUTCOME_OK ? admin_rollback(a, request) : control_failure(a, outcome);
 }
 
 // Each run is marked and cancelled in a transaction of its own.

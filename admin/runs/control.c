@@ -188,7 +188,9 @@ static struct admin_reply apply(struct admin *a, struct span type, const struct 
                                                      : admin_retry_all(a, &request, 1, via, by)[0];
     if (!span_eq_text(type, "cancel"))
         return apply_record(a, request, via, by);
-    return admin_cancel_all(a, &request, 1, via, by)[0];
+    return json_bool(json_get(request, "rollback"))
+               ? admin_cancel_with_rollback(a, request, via, by)
+               : admin_cancel_all(a, &request, 1, via, by)[0];
 }
 
 struct admin_reply admin_control(struct admin *a, struct span record, const char *via,
@@ -204,12 +206,15 @@ struct admin_reply admin_control(struct admin *a, struct span record, const char
     bool rollback = span_eq_text(type, "rollback") || json_bool(json_get(request, "rollback"));
     if (rollback && json_bool(json_get(request, "no_undo")))
         return admin_fail(a, OUTCOME_INVALID, NULL, "rollback and no_undo exclude each other");
+    if (json_bool(json_get(request, "keep")) && json_bool(json_get(request, "resend")))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "keep and resend exclude each other");
     if (json_bool(json_get(request, "dry_run")))
         return rollback ? admin_rollback(a, request) : preview(a, type, request);
     const char *action = arena_printf(a->arena, "%.*s%s", SPAN_ARG(type),
                                       json_get(request, "run_id") != NULL ? "Run" : "Task");
     if (!admin_audit_begin(a, a->actor, action, admin_audit_target(a, NULL, request)))
         return a->failure;
-    return admin_audit_end(a, rollback ? admin_rollback(a, request)
-                                       : apply(a, type, request, via, by));
+    return admin_audit_end(a, rollback && !span_eq_text(type, "cancel")
+                                  ? admin_rollback(a, request)
+                                  : apply(a, type, request, via, by));
 }

@@ -39,5 +39,8 @@ struct admin_reply *admin_retry_all(struct admin *a, const struct json_value *co
 // its cancellation has started.
 struct admin_reply *admin_cancel_all(struct admin *a, const struct json_value *const *requests,
                                      size_t n, const char *via, const char *by);
+// Cancels a run and starts an operator's rollback of it.
+struct admin_reply admin_cancel_with_rollback(struct admin *a, const struct json_value *request,
+                                              const char *via, const char *by);
 
 #endif

@@ -26,4 +26,12 @@ MUST_CHECK enum outcome builds_report_failing(struct fence *f, struct span query
 MUST_CHECK enum outcome builds_admit(struct fence *f, struct span query, struct arena *arena,
                                      const struct json_value **ret);
 
+/* Lets a newer build replay the waiting runs that these items are about to cancel, so that they
+ * register its undos. Blocks for up to three seconds. `on_ready`, unless NULL, is called for each
+ * run that has become ready, with its last epoch. */
+MUST_CHECK enum outcome
+builds_replay_before_cancel(struct fence *f, const struct fence_cancel_item *items, size_t n,
+                            void (*on_ready)(void *context, struct uuid run, int64_t epoch),
+                            void *context);
+
 #endif

@@ -13,6 +13,7 @@
 #include "base/startup.h"
 #include "base/stop_point.h"
 #include "broker/receipt.h"
+#include "fence/calls/builds.h"
 #include "fence/calls/kept_signals.h"
 #include "fence/calls/keyed_events.h"
 #include "pool/ingest/lease_int.h"
@@ -424,13 +425,20 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
     return o;
 }
 
+static void hint_replay(void *pool, struct uuid run, int64_t epoch)
+{
+    hint_run(pool, run, epoch + 1, SPAN_NULL);
+}
+
 static enum outcome offer_cancels(struct submit *s, struct task_record **records, size_t n)
 {
     struct fence_cancel_item *items = arena_array(s->call, n, sizeof(*items));
     struct fence_cancel_result *rows;
     for (size_t i = 0; i < n; i++)
         items[i] = fence_cancel_item_of(&records[i]->message);
-    enum outcome o = fence_cancel(s->fence, items, n, s->call, &rows);
+    enum outcome o = builds_replay_before_cancel(s->fence, items, n, hint_replay, s->pool);
+    if (o == OUTCOME_OK)
+        o = fence_cancel(s->fence, items, n, s->call, &rows);
     if (o != OUTCOME_OK)
         return o;
     for (size_t i = 0; i < n; i++) {

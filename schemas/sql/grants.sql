@@ -20,6 +20,7 @@ DECLARE
         "step_history": "w", "commit_step": "w", "run_updates": "w", "take_notices": "w",
         "admit_build": "w", "move_lease": "w", "keep_claims": "w",
         "report_lingering_runs": "w", "admin_services": "wov", "admin_move_names": "o", "admin_release_service": "o",
+        "replay_before_cancel": "wo",
         "build_report": "w", "give_back_run": "w", "give_back_call": "w", "admin_open_runs": "wo", "admin_histories": "wo",
         "schedule_list": "wov",
         "workflow_problems": "wov",

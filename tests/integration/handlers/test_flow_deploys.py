@@ -24,7 +24,7 @@ class Flow:
         self.site, self.pod, self.keys = site, None, ""
         Path(site.folder, "tool.sh").write_text(TOOL)
 
-    def deploy(self, release="first", tool_options="", command=None):
+    def deploy(self, release="first", tool_options="", command=None, handler_options=""):
         site, build = self.site, Path(self.site.build).resolve()
         if self.pod:
             self.pod.terminate()
@@ -33,6 +33,7 @@ class Flow:
         text += (
             f"command = {command or build / 'tests/flow_program'}\nenv = FLOW_RELEASE FLOW_TOPIC\nmax_attempts = 1\n"
         )
+        text += handler_options
         for tool in "act", "undo":
             text += f"[tool.{tool}]\nkind = exec\ncommand = cd {site.folder} && sh tool.sh {tool}\n"
             text += f"capability = idempotency_key\nretention_ms = 24h\n{tool_options if tool == 'act' else ''}\n"
@@ -79,6 +80,22 @@ def test_a_divergent_run_waits_without_an_attempt_until_its_code_is_back(flow):
     flow.deploy()
     site.await_run("restored", "succeeded")
     flow.await_effects("restored", "act pay", "act ship")
+
+
+@pytest.mark.full
+def test_a_cancellation_sends_an_added_undo_but_none_past_a_call_that_stands(flow):
+    flow.deploy()
+    flow.submit("paid", PAY | {"undo": False}, WAIT)
+    flow.submit("shipped", PAY, SHIP, WAIT)
+    for task in "paid", "shipped":
+        flow.await_waiting(task, "signal")
+    flow.site.cli("cancel", "shipped")
+    flow.site.until("EXISTS (SELECT FROM @schema@.blocked_rollbacks)")
+    flow.await_effects("shipped", "act pay", "act ship")
+    flow.deploy("undos", handler_options="build = 2\n")
+    flow.site.until("EXISTS (SELECT FROM @schema@.deploys WHERE name = 'job' AND build = '2')")
+    flow.site.cli("cancel", "paid")
+    flow.await_effects("paid", "act pay", "undo pay")
 
 
 def test_an_added_undo_covers_a_finished_call_unless_its_request_has_changed(flow):

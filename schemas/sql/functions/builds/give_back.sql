@@ -68,6 +68,12 @@ BEGIN
         RETURN;
     END IF;
 
+    IF r.woke_reason = 'deploy' THEN
+        PERFORM @schema@.give_up_last_replay(t, v_run);
+        RETURN QUERY SELECT jsonb_build_object('outcome', 'released');
+        RETURN;
+    END IF;
+
     IF p_query ? 'recheck' THEN
         v_builds := @schema@.programs_seen_by(l.owner) -> r.handler;
         l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');

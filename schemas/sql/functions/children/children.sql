@@ -231,10 +231,17 @@ DECLARE
     v_runs   uuid[];
     v_locked uuid[];
     v_asked  uuid[];
+    v_later  uuid[];
 BEGIN
     SELECT array_agg(f.id), array_agg(c.run_id), array_agg(c.run_id) FILTER (WHERE c.cancel_requested) INTO v_ids, v_runs, v_asked
     FROM @schema@.followups f LEFT JOIN @schema@.child_runs c ON c.operation_id = f.subject WHERE f.id = ANY (p_ids);
-    v_locked := @schema@.endable_runs(ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs)
+    -- Only the first try of a follow-up starts a replay.
+    PERFORM @schema@.start_last_replays(array_agg(c.run_id))
+    FROM @schema@.followups f JOIN @schema@.child_runs c ON c.operation_id = ANY (ARRAY[f.subject])
+    WHERE f.id = ANY (p_ids) AND f.due_at = '-infinity';
+    v_later := @schema@.replaying_runs(v_runs);
+    v_locked := @schema@.endable_runs(ARRAY(SELECT r.run_id FROM @schema@.agent_runs r
+                                            WHERE r.run_id = ANY (v_runs) AND r.run_id <> ALL (v_later)
                                             FOR NO KEY UPDATE SKIP LOCKED));
     PERFORM @schema@.cancel_runs(clock_timestamp(), array_agg(r.run_id),
         array_agg(CASE WHEN r.run_id = ANY (v_asked) THEN 'the parent run cancelled it' ELSE 'the parent run ended' END), NULL)
