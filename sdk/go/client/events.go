@@ -49,10 +49,43 @@ type Event struct {
 	Rollback   json.RawMessage  `json:"rollback"`
 	// ContinuedAs is the run that follows one that ended with ContinueAsNew.
 	ContinuedAs string `json:"continued_as"`
-	// Omitted replaces a body that was too large for Kafka. "holdfast show" has it.
+	// Omitted replaces a body that was too large for Kafka. "holdfast show" has it. [Event.Body] then returns an error,
+	// and the body's own field holds a message that is not JSON, so that it cannot be decoded as an empty value.
 	Omitted json.RawMessage `json:"omitted"`
 	// Raw is the whole event as JSON, also if the topic holds MessagePack.
 	Raw json.RawMessage `json:"-"`
+}
+
+// Body returns the output, failure, operation, rollback or emitted data, or nil if the event has none.
+// The error is [ErrResultGone] if it was too large for Kafka.
+func (e *Event) Body() (json.RawMessage, error) {
+	if e.Omitted != nil {
+		var omitted struct{ Fetch string }
+		_ = json.Unmarshal(e.Omitted, &omitted) // the error is returned without the command
+		return nil, fmt.Errorf("%w: the body of this event is too large for Kafka; read it with: %s", ErrResultGone, omitted.Fetch)
+	}
+	if field := e.bodyField(); field != nil {
+		return *field, nil
+	}
+	return nil, nil
+}
+
+func (e *Event) bodyField() *json.RawMessage {
+	switch family, _, _ := strings.Cut(e.Type, "."); {
+	case e.Type == RunSucceeded:
+		return &e.Output
+	case e.Type == RunFailed || e.Type == RunCancelled || e.Type == SubmissionRejected:
+		return &e.Failure.Raw
+	case e.Type == RolledBack:
+		return &e.Rollback
+	case e.Type == SubmissionDuplicate:
+		return &e.Submission
+	case strings.HasPrefix(e.Type, "operation."):
+		return &e.Operation
+	case family != e.Type && (family == "run" || family == "submission"):
+		return nil
+	}
+	return &e.Data
 }
 
 func (e *Event) ofRun() bool { return strings.HasPrefix(e.Type, "run.") }
@@ -71,6 +104,9 @@ func parseEvent(value []byte) (*Event, error) {
 	}
 	if err != nil || json.Unmarshal(event.Raw, event) != nil || event.Type == "" {
 		return nil, errors.New("the record is not a result event")
+	}
+	if _, gone := event.Body(); gone != nil && event.bodyField() != nil {
+		*event.bodyField() = json.RawMessage("<" + gone.Error() + ">")
 	}
 	return event, nil
 }

@@ -41,7 +41,7 @@ const REASON = "SDK client"; // for the audit log
 export interface ClientOptions {
   /** Default: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then the stack of `holdfast up APP` in this directory, except in a test. */
   brokers?: string;
-  /** For signals, and for tasks given by name. Default: whether an App in this process has that setting. */
+  /** For signals, and for tasks given by name. Default: the setting of an App in this process. Without either, a Date throws. */
   preserveTypes?: boolean;
   topicPrefix?: string;
   tenantId?: string;
@@ -480,7 +480,7 @@ export class Client {
       }
     }
     if (status !== "succeeded")
-      throw new TaskFailed(taskId, status, "failure" in event ? event.failure : event.omitted);
+      throw new TaskFailed(taskId, status, event.omitted ?? (event as { failure?: unknown }).failure);
     if (!event.omitted) return revive((event as { output: unknown }).output) as Out;
     throw new ResultGone(
       `the task succeeded, but its output is too large for Kafka, and ${problem}; read it with: ${event.omitted.fetch}`,

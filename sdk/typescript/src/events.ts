@@ -1,5 +1,6 @@
 // Events on the results topic. Field names are those of the record; see docs/reference/messages.md.
 import { parse } from "./values/json.js";
+import { ResultGone } from "./api.js";
 import { HoldfastError } from "./errors.js";
 import { library } from "./kafka/connection.js";
 
@@ -9,7 +10,7 @@ interface Envelope {
   task_id: string;
   run_id?: string;
   time: string;
-  /** Replaces the payload if that was too large for Kafka. */
+  /** Replaces the payload if that was too large for Kafka. Reading the payload then throws ResultGone. */
   omitted?: { bytes: number; digest: string; fetch: string };
 }
 
@@ -43,6 +44,26 @@ export type ResultEvent = Envelope &
     | { type: "emitted"; name: string; data: unknown }
   );
 
+const PAYLOADS: [type: RegExp, field: string][] = [
+  [/^run\.succeeded$/, "output"],
+  [/^(run\.(failed|cancelled)|submission\.rejected)$/, "failure"],
+  [/^operation\./, "operation"],
+  [/^submission\.rolled_back$/, "rollback"],
+  [/^emitted$/, "data"],
+];
+
+/** The getter is not enumerable, so that the event can still be logged and copied. */
+function guardOmitted(event: ResultEvent): ResultEvent {
+  const { omitted } = event;
+  const field = omitted && PAYLOADS.find(([type]) => type.test(event.type))?.[1];
+  if (!field || field in event) return event;
+  return Object.defineProperty(event, field, {
+    get() {
+      throw new ResultGone(`the ${field} of this event is too large for Kafka; read it with: ${omitted.fetch}`);
+    },
+  });
+}
+
 export function parseEvent(value: Buffer): ResultEvent {
   let record;
   try {
@@ -51,5 +72,5 @@ export function parseEvent(value: Buffer): ResultEvent {
   } catch (cause) {
     throw new HoldfastError(`a record on the results topic is not an event: ${(cause as Error).message}`, { cause });
   }
-  return /^(run|operation|submission)\./.test(record.type) ? record : { ...record, type: "emitted", name: record.type };
+  return guardOmitted(/^(run|operation|submission)\./.test(record.type) ? record : { ...record, type: "emitted", name: record.type });
 }

@@ -222,6 +222,8 @@ test("token: Kafka and the API stand in for each other", async (t) => {
   const large = await client.submit("large");
   assert.equal(await result(large), "x".repeat(700_000));
   await assert.rejects(result(stranger.task(large.taskId)), ResultGone);
+  const ending = await until(client, large.taskId, "run.succeeded");
+  assert.throws(() => ending.output, ResultGone);
   assert.match(warnings[0], /from Kafka instead/);
   await assert.rejects(stranger.list(), { status: 401 });
 

@@ -2,12 +2,13 @@
 
 from dataclasses import dataclass, field, fields
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._values._values import Object
+lazy from .api import ResultGone
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Event:
     """Any event. Types without a class of their own, such as run.taken_over, use this one."""
 
@@ -18,64 +19,75 @@ class Event:
     run_id: str | None
     time: datetime
     omitted: Object | None
-    """Set if the payload was too large for Kafka; `holdfast show` has it."""
-    raw: Object = field(repr=False)
+    """Set if the payload was too large for Kafka. Reading it then raises ResultGone; `holdfast show` has it."""
+    raw: Object
+
+    def __repr__(self) -> str:
+        shown = (f"{name}={value!r}" for name, value in vars(self).items() if name != "raw")
+        return f"{type(self).__name__}({', '.join(shown)})"
+
+    if not TYPE_CHECKING:  # which would accept any attribute
+
+        def __getattr__(self, name: str) -> Any:
+            if name in self.__dataclass_fields__ and (omitted := vars(self).get("omitted")):
+                raise ResultGone(f"the {name} of this event is too large for Kafka; read it with: {omitted['fetch']}")
+            raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}", name=name, obj=self)
 
 
 class RunStarted(Event):
     """A run was leased for the first time."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class RunSucceeded(Event):
-    output: Any
+    output: Any = field(compare=False)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class RunContinued(Event):
     """The run ended with continue_as_new, and the task goes on in the run `continued_as`."""
 
-    continued_as: str
+    continued_as: str = field(compare=False)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class RunFailed(Event):
-    failure: Any
+    failure: Any = field(compare=False)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class RunCancelled(Event):
-    failure: Any
+    failure: Any = field(compare=False)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class SubmissionRejected(Event):
-    failure: Any
+    failure: Any = field(compare=False)
 
 
 class SubmissionDuplicate(Event):
     """The task existed already; `run_id` is its run."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class RolledBack(Event):
     """The rollback of the run has ended. `rollback` counts and lists the calls that were undone or kept."""
 
-    rollback: Object
+    rollback: Object = field(compare=False)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class OperationChanged(Event):
     """A tool call succeeded, failed, was cancelled, became unknown, needs approval or was approved; see `type`."""
 
-    operation: Object
+    operation: Object = field(compare=False)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Emitted(Event):
     """Published by ctx.emit()."""
 
-    data: Any
+    data: Any = field(compare=False)
 
 
 _CLASSES: dict[str, type[Event]] = {
@@ -99,4 +111,8 @@ def parse(record: Object) -> Event:
     cls = _CLASSES.get(record["type"]) or _CLASSES.get(family + dot, Emitted)
     values: Object = {f.name: record.get(f.name) for f in fields(cls)}
     values.update(time=datetime.fromisoformat(record["time"]), raw=record)
-    return cls(**values)
+    event = cls(**values)
+    if event.omitted:
+        for name in values.keys() - record.keys() - Event.__dataclass_fields__.keys():
+            del vars(event)[name]
+    return event

@@ -129,7 +129,7 @@ export class Wait {
         warn(`the submission is a duplicate; task "${this.taskId}" already has run ${event.run_id}`);
       this.runId = event.run_id;
     } else if (event.type === "submission.rejected") {
-      if (request && event.failure.request_id === request.id) this.resolve(event);
+      if (request && !event.omitted && event.failure.request_id === request.id) this.resolve(event);
     } else if (event.type.startsWith("run.")) {
       if (request?.handler && message.handler && message.handler !== request.handler) return;
       if (request?.retried && event.run_id === request.retried) return;

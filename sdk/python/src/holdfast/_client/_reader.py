@@ -110,7 +110,7 @@ class Wait:
     def _is_refusal(self, event: Event) -> bool:
         if not isinstance(event, events.SubmissionRejected) or self.request_id is None:
             return False
-        return bool(event.failure.get("request_id") == self.request_id)
+        return bool(event.raw.get("failure", {}).get("request_id") == self.request_id)
 
     def latest(self) -> Event | None:
         if self.replaces:

@@ -31,8 +31,16 @@ public record Event(
     private static final List<String> BODIES =
             List.of("output", "failure", "operation", "data", "submission", "rollback", "takeover", "continued_as");
 
-    /** Returns the output, failure, operation or emitted data, or a missing node if the event has none. */
+    /**
+     * Returns the output, failure, operation or emitted data, or a missing node if the event has none.
+     *
+     * @throws ResultGoneException if it was too large for Kafka
+     */
     public JsonNode body() {
+        if (json.hasNonNull("omitted")) {
+            throw new ResultGoneException("the body was too large for Kafka; call result(), or read it with: "
+                    + json.at("/omitted/fetch").asText());
+        }
         return BODIES.stream().filter(json::has).findFirst().map(json::get).orElse(json.path(""));
     }
 
@@ -51,10 +59,6 @@ public record Event(
     }
 
     <T> T body(JavaType bodyType) {
-        if (json.hasNonNull("omitted")) {
-            throw new ResultGoneException("the body was too large for Kafka; call result(), or read it with: "
-                    + json.at("/omitted/fetch").asText());
-        }
         return Values.decode(Json.stored(body()), bodyType);
     }
 

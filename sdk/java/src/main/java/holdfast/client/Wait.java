@@ -77,7 +77,10 @@ final class Wait {
         }
         start.put(partition, record.offset() + 1);
         Event event = Event.of(record);
-        String request = event.body().path("request_id").textValue();
+        String request = event.json()
+                .path(event.json().has("failure") ? "failure" : "submission")
+                .path("request_id")
+                .textValue();
         boolean ours = requestId != null && requestId.equals(request);
         if (!tenantId.equals(event.tenantId())) {
             return;
