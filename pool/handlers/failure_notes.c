@@ -84,6 +84,33 @@ static void add_step(struct notes *n, struct json_node **steps, struct span name
     json_push(n->b, *steps, json_new_text(n->b, name));
 }
 
+static bool is_repeated_by_attempts(const struct json_value *entry)
+{
+    struct span type = json_text(json_get(entry, "type"));
+    return span_eq_text(type, "attempt") || span_eq_text(type, "reset") ||
+           span_eq_text(type, "response") || span_eq_text(type, "memo");
+}
+
+/* Returns the subjects for note_attempts(), or NULL if the run must keep this journal row. */
+static struct json_node *attempt_subjects(const struct session *s, const struct decision *d,
+                                          const struct json_value *entries, struct notes *n)
+{
+    if (s->config == NULL || s->config->kind != HANDLER_WORKER || d->finish.n > 0)
+        return NULL;
+    for (struct json_iter it = json_iter(entries); json_next(&it);)
+        if (!is_repeated_by_attempts(it.value))
+            return NULL;
+    struct json_node *subjects = NULL;
+    for (struct json_iter it = json_iter(entries); json_next(&it);) {
+        struct span type = json_text(json_get(it.value, "type"));
+        struct span name =
+            json_text(json_get(it.value, span_eq_text(type, "memo") ? "key" : "name"));
+        add_step(n, &subjects,
+                 span_of(arena_printf(n->arena, "%.*s:%.*s", SPAN_ARG(type), SPAN_ARG(name))));
+    }
+    return subjects;
+}
+
 bool failure_notes_is_mismatch(const struct session *s, const struct decision *d,
                                struct arena *arena)
 {
@@ -115,6 +142,7 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
     bool function_ended = has_undos && (d->finish.n > 0 || !d->retry_ms.is_null);
     const char *error = continued_error(s, d, entries, arena);
     bool begins_journal = d->replays && json_count(entries) > 0 && !journal_has_mark(s->journal);
+    struct json_node *attempts = attempt_subjects(s, d, entries, &n);
     if (n.b == NULL && failure == NULL && !function_ended && error == NULL && !d->requested &&
         !begins_journal)
         return;
@@ -136,6 +164,8 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
         json_put_node(b, notes, "failed_steps", n.failed_steps);
     if (n.ended_steps != NULL)
         json_put_node(b, notes, "ended_steps", n.ended_steps);
+    if (attempts != NULL)
+        json_put_node(b, notes, "attempts", attempts);
     if (failure_notes_is_mismatch(s, d, arena))
         json_put_bool(b, notes, "mismatch", true);
     if (function_ended)

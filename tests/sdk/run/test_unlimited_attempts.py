@@ -28,3 +28,13 @@ def test_a_pod_retries_until_a_limit_that_was_set(request, new_site, tmp_path, l
         site.until("count(*) = 0 FROM holdfast.run_journal WHERE entries @? '$[*].probe'")
         site.client.submit("broken", {})  # only this step has the default backoff and no limit
         site.until("count(*) = 1 FROM holdfast.failing_work WHERE name = 'broken' AND error_group IS NOT NULL")
+
+
+def test_failed_attempts_do_not_fill_an_encrypted_history(request, new_site, tmp_path):
+    with new_site(tmp_path, with_worker, worker(request, "python", "failing"), shipped_settings=True) as site:
+        (tmp_path / "key").write_text("ab" * 32)
+        site.settings |= {"key.k.file": tmp_path / "key", "encryption.write_key": "k"}
+        site.start().await_events("worker.started", PATIENCE)
+        assert site.client.submit("patient", {}).result(PATIENCE) == 80
+        # The step and the function each keep their first failure and the last ten.
+        assert site.db.one("SELECT count(*) FROM @schema@.run_journal") <= 2 * 11 + 2

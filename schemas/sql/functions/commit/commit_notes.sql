@@ -14,6 +14,7 @@
 --   mismatch         an entity's event does not match its type
 --   failed_steps     the names of the steps with an attempt that raised an unexpected error or timed out
 --   ended_steps      the names of the steps with an outcome
+--   attempts         the subjects of the journal row, if it has only failed attempts; see note_attempts()
 --   function_ended   the SDK has stopped all other steps
 --   forgotten_undos  the undos of earlier runs whose work this retry does not build on
 --   results_seen     the wait is wide, and the worker has the results up to this number; see widen_wait()
@@ -35,6 +36,9 @@ BEGIN
     END IF;
     IF p_notes ?| '{failed_steps,ended_steps,function_ended,forgotten_undos}' THEN
         PERFORM @schema@.note_steps(p_t, p_run_id, p_notes);
+    END IF;
+    IF p_notes ? 'attempts' THEN
+        PERFORM @schema@.note_attempts(p_run_id, p_notes -> 'attempts');
     END IF;
     IF p_notes ? 'results_seen' THEN
         PERFORM @schema@.widen_wait(p_run_id, (p_notes -> 'results_seen')::integer);

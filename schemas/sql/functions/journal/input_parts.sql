@@ -97,6 +97,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_parts jsonb[];
 BEGIN
+    DELETE FROM @schema@.journal_attempts a WHERE a.run_id = ANY (p_run_ids);
     WITH gone AS (DELETE FROM @schema@.run_journal j WHERE j.run_id = ANY (p_run_ids) RETURNING j.input_parts)
     SELECT array_agg(g.input_parts) INTO v_parts FROM gone g WHERE g.input_parts IS NOT NULL;
     RETURN v_parts;

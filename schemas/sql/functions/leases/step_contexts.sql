@@ -71,6 +71,7 @@ SELECT jsonb_build_object(
     'adopted_from', o.adopted_from, 'detached', o.detached,
     'settled_at', CASE WHEN o.status IN ('succeeded', 'failed_final', 'cancelled') THEN coalesce(o.settled_at, o.updated_at) END)
     || CASE WHEN o.result_number IS NULL THEN '{}' ELSE jsonb_build_object('result_number', o.result_number) END
+    || CASE WHEN o.declaration @> '{"notice": true}' THEN '{"notice": true}' ELSE '{}'::jsonb END
 $$;
 
 -- said_of_effect(o) → {"effect": "gone" | "stands"}, where a person has said that of an effect that succeeded, under whichever

@@ -13,7 +13,7 @@ $$;
 --   p_seen       with p_since, instead of p_open_ids: the number of the last result that the pod has (wide_waits.sql)
 -- Outcomes: ok; busy (the response is full: ask again); context_too_large.
 -- open: the returned operations that are unsettled. bytes: the size of the returned payloads.
--- Errors: 22023, 25001. Locks: none.
+-- Errors: 22023, 25001. Locks: journal rows, if the history is too large.
 CREATE OR REPLACE FUNCTION @iface@.step_history(p_run_ids uuid[], p_revisions bigint[], p_since bigint[],
     p_open_items integer[], p_open_ids text[], p_seen bigint[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, operations jsonb, journal jsonb, earlier jsonb, open text[], bytes bigint)
@@ -53,13 +53,17 @@ BEGIN
                 v_ids := v_ids || @schema@.unseen_operations(r.run_id, p_seen[n]::integer, r.woke_reason, r.wait_operations);
             END IF;
         END IF;
-        SELECT @schema@.history_bytes(b.body) INTO bytes
-        FROM (SELECT o.result FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids)
-              UNION ALL
-              SELECT j.entries FROM @schema@.journal_of(r.run_id, p_since[n], p_revisions[n]) j
-              UNION ALL
-              SELECT o.result FROM @schema@.operations_of_chain(r.first_run_id) o
-              WHERE r.with_earlier AND o.run_id <> r.run_id) AS b(body);
+        LOOP
+            SELECT @schema@.history_bytes(b.body) INTO bytes
+            FROM (SELECT o.result FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids)
+                  UNION ALL
+                  SELECT j.entries FROM @schema@.journal_of(r.run_id, p_since[n], p_revisions[n]) j
+                  UNION ALL
+                  SELECT o.result FROM @schema@.operations_of_chain(r.first_run_id) o
+                  WHERE r.with_earlier AND o.run_id <> r.run_id) AS b(body);
+            EXIT WHEN bytes <= @schema@.max_history_bytes();
+            EXIT WHEN NOT @schema@.drop_old_attempts(r.first_run_id);
+        END LOOP;
         IF bytes > @schema@.max_history_bytes() THEN
             RETURN QUERY SELECT n, 'context_too_large', NULL::jsonb, NULL::jsonb, NULL::jsonb, NULL::text[], bytes;
             CONTINUE;
