@@ -35,4 +35,4 @@ def node_project(tmp_path_factory):
 @pytest.fixture(autouse=True)
 def no_earlier_app(monkeypatch):
     """The applications of other tests must not decide how this test's client encodes values."""
-    monkeypatch.setattr("holdfast._values._sender.process_preserves", False)
+    monkeypatch.setattr("holdfast._values._sender.process_preserves", None)

@@ -311,6 +311,8 @@ export interface Task<In = never, Out = unknown, Preserve extends boolean = bool
   readonly options: Record<string, unknown>;
   readonly input?: Schema<unknown>;
   readonly middleware?: readonly Middleware[];
+  /** @internal Those of its App. */
+  readonly tools?: ReadonlyMap<string, Pick<Tool, "options">>;
   /** Of an entity: the JSON of its initial state, and the option `state`. */
   readonly entity?: { initial?: unknown; schema?: Schema<unknown> };
   readonly run: (ctx: Context, input: In) => Out | PromiseLike<Out>;
@@ -407,8 +409,8 @@ export class App<Setting extends boolean | "0.7" = true, Preserve extends boolea
     if (declared.batch_size) throw new TypeError(`task ${name} has a batchSize; register it with app.batch()`);
     if (declared.entity) throw new TypeError(`task ${name} has the option entity; register it with app.entity()`);
     const { preserveTypes } = this;
-    if (preserveTypes) preserving.tasks = true;
-    const task = { name, run, input, preserveTypes, middleware: this.wrappers, options: declared };
+    preserving.tasks ||= preserveTypes;
+    const task = { name, run, input, preserveTypes, middleware: this.wrappers, tools: this.tools, options: declared };
     if (declared.schedule_input !== undefined) declared.schedule_input = plainInput(task, declared.schedule_input);
     return add(this.tasks, task);
   }

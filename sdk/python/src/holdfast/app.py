@@ -202,7 +202,7 @@ class App:
         self.tools: dict[str, Tool[..., Any]] = {}
         self.hooks = Hooks(slots=None if max_threads is None else Slots(max_threads))
         self.hooks.preserve_types = preserve_types is not False
-        self.hooks.tool_names = self.tools
+        self.hooks.tools = self.tools
 
     def _add(self, registry: dict[str, Any], item: _Registered) -> Any:
         if registry.setdefault(item.name, item) is not item:
@@ -369,7 +369,7 @@ class App:
                 f"task {task.name} must take (ctx) or (ctx, input); group several values in a dataclass or dict"
             )
         self._add(self.tasks, task)
-        _sender.process_preserves |= self.hooks.preserve_types
+        _sender.process_preserves = _sender.process_preserves or self.hooks.preserve_types
         if "schedule_input" in task.options:
             task.options["schedule_input"] = plain_input(task, task.options["schedule_input"])
         return task

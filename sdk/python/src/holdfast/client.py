@@ -85,7 +85,10 @@ class StartOptions(TypedDict, total=False):
 
 class ClientOptions(TypedDict, total=False):
     preserve_types: bool
-    """For signals, and for tasks given by name. Default: whether an App in this process has that setting."""
+    """For signals, and for tasks given by name. Default: the setting of an App in this process.
+
+    Without either, a value such as a Decimal raises ValueError.
+    """
     topic_prefix: str
     tenant_id: str
     kafka: Mapping[str, Any]

@@ -6,7 +6,7 @@ import contextvars
 import functools
 import inspect
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Container
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -54,7 +54,7 @@ class Hooks:
     thread_middleware: list[ThreadMiddleware] = field(default_factory=list)
     slots: Slots | None = None
     preserve_types: bool = False
-    tool_names: Container[str] = ()
+    tools: Mapping[str, Any] = frozendict()
     embedded: bool = False
     """The app has been served in the background, so the process may have another event loop."""
     service_loop: asyncio.AbstractEventLoop | None = None

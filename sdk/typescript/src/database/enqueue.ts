@@ -14,6 +14,8 @@ export interface EnqueueOptions extends Omit<SubmitOptions, "onActive" | "dedup"
   tenantId?: string;
   /** The schema of holdfast's functions. Default "holdfast_v1". */
   schema?: string;
+  /** As for a Client. */
+  preserveTypes?: boolean;
 }
 
 /** A task that exists once the transaction commits. client.task(taskId) then gives its result. */
@@ -63,7 +65,7 @@ export async function enqueue<In>(
   input?: NoInfer<In>,
   options: EnqueueOptions = {},
 ): Promise<Enqueued> {
-  const { schema = "holdfast_v1", taskId = newId(), ...others } = options;
+  const { schema = "holdfast_v1", taskId = newId(), preserveTypes, ...others } = options;
   const client = clientOf(transaction);
   if (scope.getStore()?.run && !options.taskId) {
     const detail = "enqueue() in a task function would repeat on replay; use ctx.spawn(), or give it a fixed taskId";
@@ -73,7 +75,7 @@ export async function enqueue<In>(
   const unknown = Object.keys(others).find((name) => !OPTION.test(name));
   if (unknown) throw new TypeError(`enqueue() has no option ${unknown}`);
   const handler = typeof task === "string" ? task : task.name;
-  const all = snakeCase({ ...others, taskId, handler, input: stringify(plainInput(task, input)) });
+  const all = snakeCase({ ...others, taskId, handler, input: stringify(plainInput(task, input, preserveTypes)) });
   const given = Object.entries(all).flatMap(([name, value]) => (value == null ? [] : [[name, text(value)] as const]));
   const record = recorders.at(-1);
   if (record) return { taskId, runId: await record(client, Object.fromEntries(given) as Values) };

@@ -16,15 +16,17 @@ export interface Receiver {
   converts?: boolean;
   /** Its schema is not known. */
   byName?: boolean;
+  /** Neither an App nor the caller has chosen `preserve`, so a change of type is an error. */
+  undecided?: boolean;
   /** Other programs read the value too, and expect a number where rounding has given -0. */
   published?: boolean;
 }
 
-/** Whether an App with preserveTypes has a task in this process, and the tools of such Apps. */
-export const preserving = { tasks: false, tools: new Set<string>() };
+/** Whether an App with preserveTypes has a task in this process, and the tools of such Apps. `tasks` is unset if no App has one. */
+export const preserving: { tasks?: boolean; tools: Set<string> } = { tools: new Set() };
 
 export function namedReceiver(what: string, preserve = preserving.tasks): Receiver {
-  return { what, preserve, byName: true };
+  return { what, preserve, byName: true, undecided: preserve === undefined };
 }
 
 /** `preserve` is the sender's setting. A tool of no App may be a remote service, which cannot read tags. */
@@ -71,7 +73,13 @@ export class TypeChanges {
     if (this.receiver.byName && !tag) return form;
     if (this.receiver.converts || (this.found?.size ?? 0) >= MAX_FIELDS) return form;
     const arrives = typeof form === "object" ? "plain object" : typeof form === "bigint" ? "number" : typeof form;
-    (this.found ??= new Map()).set(field(), `is a ${Object(original).constructor?.name} and arrives as a ${arrives}`);
+    const change = `is a ${Object(original).constructor?.name} and arrives as a ${arrives}`;
+    if (this.receiver.undecided)
+      throw new TypeError(
+        `${field()} ${change}. This process has no App, so pass preserveTypes to the Client or enqueue(): ` +
+          "true keeps types for a receiver in TypeScript or Python, and false sends plain JSON",
+      );
+    (this.found ??= new Map()).set(field(), change);
     this.avoidable ||= tag !== undefined;
     return form;
   }

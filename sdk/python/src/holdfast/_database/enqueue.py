@@ -50,6 +50,8 @@ class EnqueueOptions(TypedDict, total=False):
     traceparent: str
     schema: str
     """The schema of holdfast's functions. Default: holdfast_v1."""
+    preserve_types: bool
+    """As for a Client."""
 
 
 @dataclass(frozen=True)
@@ -79,7 +81,8 @@ def _statement(task: Task[Any, Any] | str, input: object, options: Mapping[str, 
     if not re.fullmatch(r"[a-z_][a-z0-9_]{0,62}", schema):
         raise ValueError(f"schema {schema!r} must be a lower-case SQL identifier")
     given.setdefault("task_id", new_id())
-    given |= {"handler": task if isinstance(task, str) else task.name, "input": plain_input(task, input)}
+    preserve = given.pop("preserve_types", None)
+    given |= {"handler": task if isinstance(task, str) else task.name, "input": plain_input(task, input, preserve)}
     # Every parameter is text, because the drivers convert other types in different ways.
     arguments = ", ".join(f"{name} => CAST(CAST(%({name})s AS text) AS {_TYPES[name]})" for name in given)
     return f'SELECT "{schema}".enqueue({arguments}) AS id', {name: _text(name, value) for name, value in given.items()}

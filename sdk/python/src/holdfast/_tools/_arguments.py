@@ -161,7 +161,7 @@ def for_call(
         if len(args) + bool(kwargs) > 1:
             raise TypeError("pass the request either as one argument or as keyword arguments")
         value = args[0] if args else kwargs
-        own, preserve = _sender.has_tool(tool), _sender.preserves() != invert
+        own, preserve = _sender.has_tool(tool), bool(_sender.preserves()) != invert
         named = named_receiver(f"the request of {tool}", own and preserve) if own or preserve else None
         return _request(
             what, {"tool": tool}, "request", value, lambda v, r: _encode(r, v, None, FOREIGN), recorded, named

@@ -2,11 +2,11 @@
 
 from ..hooks import executing
 
-process_preserves = False
-"""Whether an App with preserve_types has a task in this process."""
+process_preserves: bool | None = None
+"""Whether an App with preserve_types has a task in this process. None if no App has one."""
 
 
-def preserves() -> bool:
+def preserves() -> bool | None:
     found = executing.get(None)
     return found[0].preserve_types if found else process_preserves
 
@@ -14,4 +14,4 @@ def preserves() -> bool:
 def has_tool(name: str) -> bool:
     """Return whether the executing App declares the tool. Any other may be a remote service, which cannot read tags."""
     found = executing.get(None)
-    return found is not None and name in found[0].tool_names
+    return found is not None and name in found[0].tools

@@ -52,10 +52,29 @@ def find(sent: Any, arrived: Any, field: str = "") -> Iterator[Change]:
             yield from find(item, after[other], inner)
 
 
+def _avoidable(changes: list[Change]) -> list[Change]:
+    """Return those that preserve_types prevents."""
+    return [change for change in changes if change.sent in (*_standard_types.TYPES, int)]
+
+
+def _listed(changes: list[Change]) -> str:
+    return "; ".join(f"{c.field} is {c.sent.__name__} and arrives as {c.arrived.__name__}" for c in changes)
+
+
+def refuse(what: str, changes: list[Change]) -> None:
+    """Raise ValueError if a sender that has not chosen preserve_types would change a type."""
+    if found := list({change.field: change for change in _avoidable(changes)}.values()):
+        raise ValueError(
+            f"{what} would change type: {_listed(found[:_MAX_FIELDS])}. This process has no App, so pass "
+            "preserve_types to the Client or enqueue(): True keeps types for a receiver in Python or TypeScript, "
+            "and False sends plain JSON"
+        )
+
+
 def warn(what: str, changes: list[Change], preserving: bool, *, by_name: bool = False) -> None:
     """`what` names the step, tool or task. Names that differ only in a key, such as "load:42", count as one."""
     if by_name:
-        changes = [change for change in changes if change.sent in (*_standard_types.TYPES, int)]
+        changes = _avoidable(changes)
     subject = re.sub(r'[:#][^"]*|[0-9a-f-]{32,}|(?<=[-_ ./])\d+', "", what)
     if not changes or (subject not in _warned and len(_warned) >= _MAX_SUBJECTS):
         return
@@ -64,8 +83,8 @@ def warn(what: str, changes: list[Change], preserving: bool, *, by_name: bool = 
     if not new:
         return
     known.update(change.field for change in new)
-    found = "; ".join(f"{c.field} is {c.sent.__name__} and arrives as {c.arrived.__name__}" for c in new)
-    helps = not preserving and any(c.sent in (*_standard_types.TYPES, int) for c in new)
+    found = _listed(new)
+    helps = not preserving and bool(_avoidable(new))
     message = f"{what} changes type: {found}. Annotate the type{', or remove preserve_types=False' * helps}"
     if by_name:
         message = (

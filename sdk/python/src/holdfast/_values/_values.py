@@ -140,10 +140,13 @@ class Receiver(NamedTuple):
     """Other programs read the value too, so a tuple alone is no reason for tags, and neither is -0.0 in an output."""
     by_name: bool = False
     """Its annotations are not known, and may well restore the application's own classes."""
+    undecided: bool = False
+    """Neither an App nor the caller has chosen `preserve`, so a change of type is an error."""
 
 
 def named_receiver(what: str, preserve: bool | None = None) -> Receiver:
-    return Receiver(what, _sender.preserves() if preserve is None else preserve, published=True, by_name=True)
+    chosen = _sender.preserves() if preserve is None else preserve
+    return Receiver(what, bool(chosen), published=True, by_name=True, undecided=chosen is None)
 
 
 def is_plain_for(receiver: Receiver | None, value: object) -> bool:
@@ -182,6 +185,8 @@ def choose_for(
                 form, encoded, found = typed, tagged, remaining
             requested = {change for change in remaining if change.sent in _standard_types.TYPES}  # by the annotation
             found = [change for change in found if change not in requested and change.sent is not change.arrived]
+    if receiver.undecided:
+        _type_changes.refuse(receiver.what, found)
     _type_changes.warn(receiver.what, found, receiver.preserve, by_name=receiver.by_name)
     return form, encoded
 
