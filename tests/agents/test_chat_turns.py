@@ -295,9 +295,19 @@ def test_streams_without_a_finish_reason(model, name):
         run = (runner := Runner(shop.app)).start("ask")
         if "waitsAfter" in turn:
             runner.advance("30d")
-            assert len(asked) == turn["waitsAfter"] and "require_finish_reason=False" in json.dumps(run.history())
+            assert len(asked) == turn["waitsAfter"]
+            assert turn.get("error", "require_finish_reason=False") in json.dumps(run.history())
         run.result()
         assert (set(shop.outputs), len(asked)) == ({text}, turn["requests"])
+
+
+@pytest.mark.parametrize("stream", [False, True])
+def test_three_unusable_bodies_stop_a_request(model, stream):
+    shop = Shop(OpenAIChatModel("m", provider=OpenAIProvider(base_url=model.url, api_key="none")), {"stream": stream})
+    asked = model.script("go", {"faults": [200, 503, 200, 200], "text": "a"})
+    (runner := Runner(shop.app)).start("ask")
+    runner.advance("30d")
+    assert len(asked) <= 4
 
 
 @pytest.mark.parametrize(

@@ -256,3 +256,11 @@ def test_on_a_real_pod(build, python_site, model):
         assert (task.result(4 * PATIENCE), asked) == ('["refunded 7"]', [0, 1])
         first = stack.client._api.request("runs", call.run_id, "steps")["items"][0]
         assert first["result"]["output"][0]["arguments"] == "[masked]"
+
+
+@pytest.mark.parametrize(("stream", "fault"), [(False, 200), (True, 200), (True, "cut")])
+def test_three_errors_after_a_success_stop_a_request(model, bot, stream, fault):
+    asked = model.script("go", {"faults": [fault, 503, fault, fault], "text": "a b c d e f"})
+    run = (runner := Runner(make(bot, stream=stream))).start("ask")
+    runner.advance("30d")
+    assert len(asked) == 4 and "3 billed responses" in json.dumps(run.history())

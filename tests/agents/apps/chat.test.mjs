@@ -274,11 +274,21 @@ for (const [name, turns] of Object.entries(JSON.parse(readFileSync(new URL("endi
       if (turn.waitsAfter) {
         await runner.advance("30d");
         assert.equal((await asked("go")).length, turn.waitsAfter);
-        assert.match(JSON.stringify(run.history()), /requireFinishReason: false/);
+        assert.match(JSON.stringify(run.history()), new RegExp(turn.error ?? "requireFinishReason: false"));
       }
       assert.deepEqual([await run.result(), (await asked("go")).length], [text, turn.requests]);
     }
   });
+
+test("finish reasons: three unusable bodies stop a request that does not stream", async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const { app, agent } = make({ model: createOpenAI(local).chat("m") });
+  await script("go", { faults: [200, 503, 200, 200], text: "a" });
+  const runner = new Runner(app);
+  await runner.start(app.task("ask", async () => (await agent.generate({ prompt: "go" })).text));
+  await runner.advance("30d");
+  assert.equal((await asked("go")).length, 4);
+});
 
 for (const [method, other] of [["generate", "stream"], ["stream", "generate"]]) {
   test(`a replay calls no callback again, and ${method} may become ${other}`, async () => {

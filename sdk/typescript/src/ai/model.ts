@@ -1,6 +1,6 @@
 // Model requests as steps.
 import { APICallError, gateway, wrapLanguageModel } from "ai";
-import { CutOff, maxAttempts, ModelBusy } from "../run/attempts.js";
+import { maxAttempts, ModelBusy } from "../run/attempts.js";
 import type { Action } from "../run/action.js";
 import type { App } from "../app.js";
 import { type AddText, transcripts } from "../chat/transcript.js";
@@ -23,7 +23,8 @@ interface Model {
   doStream(params: Params): PromiseLike<{ stream: ReadableStream<Part>; response?: object }>;
 }
 
-type Request = (model: Model, params: Params, settings: ModelSettings, draft?: AddText) => Promise<Response>;
+/** It calls `responded` once the provider has answered with a success. */
+type Request = (model: Model, params: Params, responded: () => void, settings: ModelSettings, draft?: AddText) => Promise<Response>;
 
 export interface ModelSettings extends StepOptions {
   app: App<boolean>;
@@ -37,18 +38,19 @@ export interface ModelSettings extends StepOptions {
 
 const RETRY = { delay: "2s" };
 const NO_FINISH_REASON =
-  "the model's stream ended without a finish reason; the third time, the run waits for holdfast retry;" +
-  " if this provider never sends one, set requireFinishReason: false";
+  "the model's stream ended without a finish reason; if this provider never sends one, set requireFinishReason: false";
 const MAX_RETRY_AFTER_MS = 3_600_000;
 const ACCOUNT_STATUSES = [401, 402, 403];
 const ACCOUNT_MESSAGES = /credit balance is too low|reached your specified (workspace )?API usage limits|API_KEY_INVALID/; // sent with 400
+const UNUSABLE_RESPONSE = /^AI_(InvalidResponseData|JSONParse|TypeValidation|EmptyResponseBody|NoContentGenerated)Error/;
 const MAX_BODY_CHARACTERS = 20_000;
 const CHUNK = /[^]{1,20000}/gu; // fits the limit of a chunk even if every character is escaped
 const CHUNK_TYPES: Record<string, "text" | "reasoning"> = { "text-delta": "text", "reasoning-delta": "reasoning" };
 const durableModels = new WeakSet<object>();
 
-const generate: Request = async (model, params) => {
+const generate: Request = async (model, params, responded) => {
   const result = await model.doGenerate(params);
+  responded();
   // The request holds the whole conversation, and the body repeats the content.
   return { ...result, request: undefined, response: { ...result.response, body: undefined } };
 };
@@ -59,8 +61,9 @@ function hasReason({ finishReason }: Part): boolean {
   return raw != null || ["stop", "length", "content-filter", "tool-calls"].includes(unified);
 }
 
-const stream: Request = async (model, params, { agent, requireFinishReason = true }, draft) => {
+const stream: Request = async (model, params, responded, { agent, requireFinishReason = true }, draft) => {
   const { stream, response } = await model.doStream(params);
+  responded();
   const content: Part[] = [];
   for await (const part of stream) {
     if (part.type === "error") throw part.error;
@@ -70,7 +73,7 @@ const stream: Request = async (model, params, { agent, requireFinishReason = tru
     append(content, part);
   }
   const finish = content.find(({ type }) => type === "finish");
-  if (!finish || (requireFinishReason && !hasReason(finish))) throw new CutOff(NO_FINISH_REASON);
+  if (!finish || (requireFinishReason && !hasReason(finish))) throw new Error(NO_FINISH_REASON);
   return { content, response };
 };
 
@@ -79,6 +82,12 @@ function retryAfterMs(headers: Record<string, string> = {}): number | undefined 
   const times = [parseFloat(headers["retry-after-ms"] ?? ""), Number(after || NaN) * 1000, Date.parse(after) - Date.now()];
   const ms = times.find(Number.isFinite);
   return ms === undefined ? undefined : Math.min(ms, MAX_RETRY_AFTER_MS);
+}
+
+/** Returns whether the provider answered with a success, whose body was then broken off or refused. */
+function followsSuccess(error: unknown): boolean {
+  const status = [error, isObject(error) && error.cause].find(APICallError.isInstance)?.statusCode;
+  return status === undefined ? UNUSABLE_RESPONSE.test(String(error)) : status >= 200 && status < 300;
 }
 
 /** Returns the error that tells the step whether and when to try again. */
@@ -118,12 +127,15 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
   const retry = { ...RETRY, attempts: maxAttempts(task.run), ...settings.retry };
   const attempt = async (abortSignal: AbortSignal) => {
     const number = (task.run.journal.attempts.get(name)?.failures ?? 0) + 1;
+    const responded = () => void (step.billed ||= !abortSignal.aborted);
+    step.billed = false;
     try {
       const draft = transcripts.get(task.run)?.beginDraft(step, settings.agent);
-      const response = await request(model, { ...params, abortSignal }, settings, draft);
+      const response = await request(model, { ...params, abortSignal }, responded, settings, draft);
       separateCallIds(response.content);
       return toJson(response);
     } catch (error) {
+      if (followsSuccess(error)) responded();
       throw classified(error, number >= retry.attempts, !transcripts.has(task.run));
     }
   };

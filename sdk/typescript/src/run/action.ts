@@ -30,6 +30,8 @@ export class Action<T = unknown> implements Handle<T> {
   /** The strand that started it. */
   readonly owner: Strand;
   intent?: Intent;
+  /** The tool of this call is known to only notify. */
+  notice = false;
   signal?: string;
   /** Makes the result of a signal wait from its payload, and the signal's ID and record. */
   asRequest?: (payload: unknown, signalId: string, record?: WireRecord) => unknown;
@@ -45,6 +47,8 @@ export class Action<T = unknown> implements Handle<T> {
   givenUp = false;
   /** A step's attempt is aborted once nothing wants its result. */
   abortable = false;
+  /** The latest attempt of this model request has got a successful response. */
+  billed = false;
   /** It lost a race. */
   abandoned = false;
   /** Set if it is a signal wait that lost a race. A handler alone then does not consume a signal. */

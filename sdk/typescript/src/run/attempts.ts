@@ -25,6 +25,5 @@ export function isReported(attempt: number, limit: number): boolean {
   return limit === NO_LIMIT ? attempt === REPORTED_ATTEMPT : attempt >= limit;
 }
 
-/** A model's response without a finish reason. Each is billed, so after MAX_CUT_OFF its step waits for an operator. */
-export class CutOff extends Error {}
-export const MAX_CUT_OFF = 3;
+/** After so many failed attempts that got a model's response, a step waits for an operator. */
+export const MAX_BILLED = 3;

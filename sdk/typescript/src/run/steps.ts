@@ -1,6 +1,6 @@
 // Executes the steps of one run, with their timeouts and retries.
 import type { AsyncResource } from "node:async_hooks";
-import { CutOff, MAX_CUT_OFF, isReported, isRequested, maxAttempts, NO_LIMIT } from "./attempts.js";
+import { MAX_BILLED, isReported, isRequested, maxAttempts, NO_LIMIT } from "./attempts.js";
 import type { Action } from "./action.js";
 import { describe, Fail, RetryAfter, unwrap, warn } from "../errors.js";
 import { stringify } from "../values/json.js";
@@ -248,15 +248,17 @@ export class Steps {
     if (final || (isReported(failures, limit) && !requested)) inCaller(() => report(error, { ...run.context, step: name }));
     if (final) return run.stepFinished(step.action, { error: stringify(failure), ...measured });
     const until = run.nowMs() + backoffMs(step.retry, failures - 1, error);
-    const summary = { reason: failure.reason, detail: [...String(failure.detail)].slice(0, 1000).join("") }; // the log has the stack
+    const cutOff = (run.journal.attempts.get(name)?.cut_off ?? 0) + Number(step.action.billed);
+    const waits = step.action.billed && cutOff >= MAX_BILLED;
+    const why = waits ? `${cutOff} billed responses have failed, so the run waits for holdfast retry: ` : "";
+    const summary = { reason: failure.reason, detail: [...(why + String(failure.detail))].slice(0, 1000).join("") }; // the log has the stack
     const entry: AttemptEntry = { type: "attempt", name, failures, until, ms: measured.ms, error: stringify(summary) };
     if (requested) Object.assign(entry, { failures: failures - 1, requested });
     // The default first delay of a model request is 2 s.
     const isDefault = milliseconds(step.retry.delay ?? "1s") <= 2000 && milliseconds(step.retry.maxDelay ?? MAX_DELAY) === milliseconds(MAX_DELAY);
     if (isDefault && limit === NO_LIMIT && !(error instanceof RetryAfter)) entry.probe = true;
-    const cutOff = (run.journal.attempts.get(name)?.cut_off ?? 0) + Number(error instanceof CutOff);
     if (cutOff) entry.cut_off = cutOff;
-    if (error instanceof CutOff && cutOff >= MAX_CUT_OFF) Object.assign(entry, { until: run.nowMs() + MAX_RETRY_MS, probe: undefined });
+    if (waits) Object.assign(entry, { until: run.nowMs() + MAX_RETRY_MS, probe: undefined });
     run.journal.attempts.set(name, entry);
     run.journal.add(entry);
     this.queued.set(name, step);

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from .._run import _loop
-from .._run._actions import CUT_OFF, Retry
+from .._run._actions import Retry
 from .._run._live import write_chunk
 from .._run._replay import Run, current_run
 from .._tools._requests import operation_name
@@ -24,7 +24,7 @@ MODEL_RETRY = Retry(delay="2s")
 MAX_CALL_ID = 900
 TOO_LARGE = "The call succeeded, but its result is too large to show. Do not repeat it."
 NO_FINISH_REASON = (
-    "the model's stream ended without a finish reason; the third time, the run waits for holdfast retry;"
+    "the model's stream ended without a finish reason;"
     " if this provider never sends one, set require_finish_reason=False"
 )
 _MAX_NAME = 40
@@ -51,12 +51,6 @@ def task_run() -> Run:
             reason="invalid_use",
         )
     return run
-
-
-def cut_off(error: Exception) -> Exception:
-    """Mark the error of a response that was billed but refused. Its step is not repeated without limit."""
-    vars(error)[CUT_OFF] = True
-    return error
 
 
 def ledger_name(agent: str, key: str) -> str:

@@ -14,8 +14,7 @@ from .._worker._lingering import Jobs
 from ._loop import Branch
 
 NO_LIMIT = 2**31 - 1  # the max_attempts of a run that has no limit
-CUT_OFF = "_holdfast_cut_off"  # an attribute of the error for a model's response without a finish reason
-MAX_CUT_OFF = 3  # after so many, a step waits for an operator
+MAX_BILLED = 3  # after so many failed attempts that got a model's response, a step waits for an operator
 _REPORTED_ATTEMPT = 3
 
 
@@ -65,7 +64,9 @@ class Action:
     branch: Branch | None
     function: Callable[..., Any] | None = None  # its return annotation types the result
     intent: Object | None = None
+    notice: bool = False  # the tool of this call is known to only notify
     size: int = 0  # of the intent, in bytes
+    arguments: str | None = None  # of a step; see _step_order.py
     signal: str | None = None
     payload: Declared | None = None  # the type of the signal's payload
     as_request: Callable[[Any, Object], Any] | None = None  # makes the result from the payload and its entry
@@ -77,6 +78,8 @@ class Action:
     cancelled: bool = False  # by ctx.cancel()
     given_up: bool = False  # a call is withdrawn as if it had lost a race, even while it is awaited
     abortable: bool = False  # a step's attempt is cancelled once nothing wants its result
+    billed: bool = False  # the latest attempt of this model request has got a successful response
+    used: bool = False  # the function has awaited or raced it
     observed: bool = False  # the function has received the result
     done: bool = False
     value: Any = None

@@ -14,7 +14,7 @@ from .._values._values import MAX_RETRY_MS, Object, Receiver, dumps, encode_resu
 from .._worker import _jobs, _lingering, _logs, _offloaded, _sentry, _service_loop
 from ..hooks import executing
 from . import _live, _loop
-from ._actions import CUT_OFF, MAX_CUT_OFF, Action, Step, allows_probe, backoff_ms, is_reported
+from ._actions import MAX_BILLED, Action, Step, allows_probe, backoff_ms, is_reported
 lazy from ._replay import Run
 
 log = logging.getLogger("holdfast")
@@ -75,7 +75,7 @@ class Steps:
             self._run.activity.touch()
             return
         self.running.add(step)
-        step.started_at = time.monotonic()
+        step.started_at, step.action.billed = time.monotonic(), False
         step.context.run(_logs.enter_step, step.action.name)
         step.threads = _lingering.Jobs()
         step.context.run(_lingering.threads.set, step.threads)
@@ -207,18 +207,19 @@ class Steps:
             run.step_finished(step.action, {"error": dumps(failure)} | measured)
             return
         until = run.now_ms() + backoff_ms(retry, failures - 1, error)
-        is_cut_off = getattr(error, CUT_OFF, False)
-        cut_off = run.journal.attempts.get(name, {}).get("cut_off", 0) + is_cut_off
+        cut_off = run.journal.attempts.get(name, {}).get("cut_off", 0) + step.action.billed
+        detail = failure["detail"]
         entry = run.journal.attempts[name] = {"type": "attempt", "name": name, "failures": failures, "until": until}
         if cut_off:
             entry["cut_off"] = cut_off
         if requested:
             entry.update(failures=failures - 1, requested=True)
-        elif is_cut_off and cut_off >= MAX_CUT_OFF:
+        elif step.action.billed and cut_off >= MAX_BILLED:
+            detail = f"{cut_off} billed responses have failed, so the run waits for holdfast retry: {detail}"
             entry["until"] = run.now_ms() + MAX_RETRY_MS
         elif allows_probe(retry, limit, error):
             entry["probe"] = True
-        summary = {"reason": failure["reason"], "detail": failure["detail"][:1000]}  # the log has the traceback
+        summary = {"reason": failure["reason"], "detail": detail[:1000]}  # the log has the traceback
         run.journal.add(journal=entry | {"ms": measured["ms"], "error": dumps(summary)})
         self.queued[name] = step
 

@@ -11,6 +11,7 @@ from typing import Any, NoReturn
 import openai
 from agents import (
     Model,
+    ModelBehaviorError,
     ModelProvider,
     ModelResponse,
     OpenAIChatCompletionsModel,
@@ -20,9 +21,9 @@ from agents import (
 )
 from openai.types.responses import Response
 
-from .._agents import transcript
+from .._agents import billing, transcript
 from .._agents.account import is_account_error, waits_for_account
-from .._agents.task import NO_FINISH_REASON, cut_off, task_run, warn_of_retries, write_text
+from .._agents.task import NO_FINISH_REASON, task_run, warn_of_retries, write_text
 from .._run._actions import Retry
 from .._values._values import Duration, Object
 from ..context import Context
@@ -57,10 +58,11 @@ def _requiring_finish_reason(model: OpenAIChatCompletionsModel) -> Model:
                 finished |= any(choice.finish_reason for choice in chunk.choices)
                 yield chunk
         if not finished:
-            raise cut_off(ConnectionError(NO_FINISH_REASON))
+            raise ConnectionError(NO_FINISH_REASON)
 
     async def fetch(*args: Any, **kwargs: Any) -> Any:
         response, stream = await model._fetch_response(*args, **kwargs)
+        billing.note_response()
         return response, checked(stream)
 
     own = copy.copy(model)
@@ -121,20 +123,24 @@ class DurableModel(Model):
         model = self._model if isinstance(self._model, Model) else progress.get().provider.get_model(self._model)
         if not any(cls is not Model and cls.__module__.startswith("agents.") for cls in type(model).__mro__):
             warn_of_retries(type(model))  # only the SDK's own models obey its retry setting
+        billing.watch(getattr(model, "_client", None))
         # With other classes, a truncated stream could not be told from a whole one.
         if not self._stream or not isinstance(model, OpenAIResponsesModel | OpenAIChatCompletionsModel):
             whole = await model.get_response(*args, **kwargs)
+            billing.note_response()
             return _record(whole.response_id, whole.output, whole.usage)
         streaming: Any = model
         if self._require_finish_reason and isinstance(model, OpenAIChatCompletionsModel):
             streaming = _requiring_finish_reason(model)
         async with contextlib.aclosing(streaming.stream_response(*args, **kwargs)) as events:
             async for event in events:
+                billing.note_response()
                 if event.type in _DELTAS:
                     write_text(self._agent, _DELTAS[event.type], event.delta)
                 elif event.type == "response.completed":
                     return _record(event.response.id, event.response.output, event.response.usage)
-        raise cut_off(ConnectionError(NO_FINISH_REASON))
+        billing.note_response()
+        raise ConnectionError(NO_FINISH_REASON)
 
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
         waits = waits_for_account()
@@ -146,6 +152,9 @@ class DurableModel(Model):
                 return _with_new_call_ids(record, kwargs.get("input", ""))
             except openai.APIStatusError as error:
                 raise _classified(error, waits=waits) from None
+            except ModelBehaviorError:
+                billing.note_response()
+                raise
             except UserError as error:
                 raise Fail(str(error), reason="invalid_use") from error
 

@@ -7,12 +7,13 @@ import functools
 from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
-from pydantic_ai import ModelAPIError, ModelResponse
+from pydantic_ai import ModelAPIError, ModelResponse, UnexpectedModelBehavior
 from pydantic_ai.models import Model, StreamedResponse
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.wrapper import WrapperModel
 
-from .._agents.task import NO_FINISH_REASON, cut_off, warn_of_retries
+from .._agents import billing
+from .._agents.task import NO_FINISH_REASON, warn_of_retries
 from ._endings import has_finish_reason
 
 _is_requesting = contextvars.ContextVar("holdfast_model_request", default=False)
@@ -24,6 +25,9 @@ def _requesting() -> Iterator[None]:
     _is_requesting.set(True)
     try:
         yield
+    except UnexpectedModelBehavior:
+        billing.note_response()
+        raise
     finally:
         _is_requesting.set(before)  # a stream may be closed in another context, where a token is invalid
 
@@ -42,6 +46,7 @@ def without_retries(model: Model) -> Model:
     """Return a copy, because the application may use the model or its client elsewhere."""
     own: Any = copy.copy(model)
     client: Any = getattr(model, "client", None)
+    billing.watch(client)
     if isinstance(model, FallbackModel):
         own.models = [without_retries(one) for one in model.models]
     elif isinstance(model, WrapperModel):
@@ -71,12 +76,15 @@ class Attempt(WrapperModel):
 
     async def request(self, *args: Any, **kwargs: Any) -> ModelResponse:
         with _requesting():
-            return await super().request(*args, **kwargs)
+            response = await super().request(*args, **kwargs)
+        billing.note_response()
+        return response
 
     @contextlib.asynccontextmanager
     async def request_stream(self, *args: Any, **kwargs: Any) -> AsyncIterator[StreamedResponse]:
         with _requesting():
             async with super().request_stream(*args, **kwargs) as stream:
+                billing.note_response()
                 yield stream
         if self._require_finish_reason and not has_finish_reason(stream):
-            raise cut_off(ModelAPIError(self.model_name, NO_FINISH_REASON))
+            raise ModelAPIError(self.model_name, NO_FINISH_REASON)
