@@ -57,6 +57,7 @@ type node struct {
 	detached  bool
 	withdrawn bool // the pod was asked to cancel it if it waits for approval
 	cancelled bool // by Cancel
+	used      bool // something has waited for it or raced it
 	observed  bool
 
 	done     bool
@@ -266,7 +267,7 @@ func (r *run) own(b *branch, n *node) {
 func (r *run) await(b *branch, nodes []*node, racing bool) {
 	b.awaiting, b.racing, b.winner, b.pending = nodes, racing, nil, 0
 	for _, n := range nodes {
-		n.lost = false
+		n.lost, n.used = false, true
 		r.resume(n)
 		if !n.done {
 			n.waiters = append(n.waiters, b)

@@ -207,6 +207,8 @@ func (r *run) end() {
 		}
 		if len(blocking) > 0 {
 			r.park(blocking, nil, wakeMS)
+		} else if r.refuseUnused() {
+			r.end()
 		} else {
 			r.commit(&ending)
 		}

@@ -63,7 +63,7 @@ func (f *Future[T]) Wait() (T, error) {
 }
 
 // Detach lets the run succeed while this call is in flight or its outcome is unknown, and returns f.
-// It lets the run succeed without a step. For other futures it only suppresses the warning about work that was not awaited.
+// It also lets the run succeed without a step or branch, and although the work has failed.
 func (f *Future[T]) Detach() *Future[T] {
 	if _, err := f.run.enter(); err == nil {
 		f.node.detached = true
@@ -123,7 +123,8 @@ func (r *run) wait(nodes []*node) error {
 //
 // Branches share ctx and take turns: one executes until it waits for a future, so they may share variables without
 // locks, but must not wait for each other through channels or locks. Go returns when fn first waits.
-// A panic in fn fails the attempt of the whole task. Branches end when the task function returns.
+// A panic in fn fails the attempt of the whole task. Branches end when the task function returns,
+// so wait for the future, race it or detach it. Otherwise a run with an unfinished branch waits for a deploy.
 func Go[T any](ctx *Context, fn func() (T, error)) *Future[T] {
 	future := &Future[T]{run: ctx.run}
 	future.node = begin[T](ctx, nil, func(r *run, b *branch) (*node, error) {
@@ -221,6 +222,9 @@ func (r *run) race(nodes []*node) (int, error) {
 	}
 	defer r.mu.Unlock()
 	r.races++
+	for _, n := range nodes {
+		n.used = true
+	}
 	contenders := r.contenders(b, nodes)
 	if i := slices.IndexFunc(contenders, func(n *node) bool { return n.done }); i >= 0 {
 		r.decideRace(b, nodes, contenders[i])

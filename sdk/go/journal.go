@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -13,7 +14,7 @@ import (
 const (
 	patchPrefix   = "$patch:"
 	publishPrefix = "$publish:"
-	journalFormat = 2
+	journalFormat = 3       // 0.11.0 or later began the run
 	maxBatchBytes = 500_000 // leaves room for encryption under the default of max_body_bytes
 	maxEntries    = 2000
 	maxIntents    = 1000
@@ -53,7 +54,7 @@ type journal struct {
 	inheritedUndos map[string]*record // a retry need not reach these starts
 
 	loaded   int
-	begun    bool
+	format   int // of the first entry, or 0 if there is none
 	revision int64
 	written  []*wire.Entry // since that revision
 }
@@ -71,7 +72,7 @@ func loadJournal(context *wire.Context) *journal {
 			if entry == nil {
 				continue
 			}
-			j.begun = true
+			j.format = cmp.Or(j.format, entry.Format, 1)
 			records = append(records, &record{Entry: *entry})
 			if digest, ok := entry.Value.(string); ok && earlier && strings.HasPrefix(entry.Name, publishPrefix) {
 				j.published[digest]++
@@ -209,8 +210,8 @@ func (j *journal) take() wire.Batch {
 	if j.state != nil && len(j.unsaved) == 0 { // a state must not precede the results that led to it
 		batch.Checkpoint, j.state = &wire.Checkpoint{State: j.state}, nil
 	}
-	if len(batch.Journal) > 0 && !j.begun {
-		j.begun, batch.Journal[0].Format = true, journalFormat
+	if len(batch.Journal) > 0 && j.format == 0 {
+		j.format, batch.Journal[0].Format = journalFormat, journalFormat
 	}
 	j.written = append(j.written, batch.Journal...)
 	return batch

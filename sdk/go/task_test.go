@@ -413,11 +413,10 @@ func TestLogLinesHaveIDsAndAreNotRepeated(t *testing.T) {
 		ctx.Sleep(time.Hour)
 		slog.InfoContext(ctx, "between")
 		ctx.Sleep(time.Hour)
-		hf.StartCall[any](ctx, "forgotten", echo, math.NaN())
 		return hf.Step(ctx, "s", func(context.Context) (int, error) { slog.InfoContext(ctx, "inside"); return 1, nil })
 	})
 	wantOutput(t, run, "1")
-	for want, count := range map[string]int{"before": 1, "between": 1, "task_id=task-1": 4, "step=s": 1, "not awaited and could not start": 1} {
+	for want, count := range map[string]int{"before": 1, "between": 1, "task_id=task-1": 3, "step=s": 1} {
 		if strings.Count(text.String(), want) != count {
 			t.Errorf("want %q %d times in:\n%s", want, count, text)
 		}

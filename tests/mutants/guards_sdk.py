@@ -27,7 +27,7 @@ SDK = (
           go=("run.go", "if !recorded.Inherited || recorded.finished &&", "if !recorded.Inherited || false &&"),
           java=("Replay.java", "if (recorded == null && !mayChange) {", "if (false) {")),
     *each("ends_early", "a run succeeds although its code has skipped a recorded effect", TABLE,
-          python=("_run/_replay.py", "                self._diverge(skipped)\n", "                pass\n"),
+          python=("_run/_replay.py", "                self.diverge(skipped)\n", "                pass\n"),
           typescript=("run/replay.ts", "      if (skipped) this.diverge(skipped);\n", "      void skipped;\n"),
           go=("decide.go", 'skipped != nil {\n\t\tr.diverge(&skipped.Entry, "was not reached", nil)', "false {\n\t\t_ = skipped"),
           java=("Replay.java", "} else if (skipped != null) {", "} else if (false) {")),

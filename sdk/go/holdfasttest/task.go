@@ -171,7 +171,9 @@ func (t *task) refusal(d *wire.Decision) json.RawMessage {
 				"call %q cannot have an undo, because a safe_to_repeat tool can fail after it has acted", intent.ID)})
 		}
 	}
-	if failure, _ := jsonvalue.Decode[holdfast.Failure](d.Failure); failure.Reason == "replay_diverged" && t.options["on_diverged"] == "wait" {
+	failure, _ := jsonvalue.Decode[holdfast.Failure](d.Failure)
+	waits := t.options["on_diverged"] == "wait" || t.options["on_diverged"] == nil && failure.Code == wire.UnusedWork
+	if failure.Reason == "replay_diverged" && waits {
 		t.runner.refuse("task", t.handler, "on_diverged", " ("+failure.Detail+")")
 	}
 	if d.Decision == "succeed" {

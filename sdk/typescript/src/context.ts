@@ -173,7 +173,10 @@ export class Context<Preserve extends boolean = boolean> {
     const copy = plain(`the request of "${name}"`, request, false, receiverOf("request", tool, preserves(this.run)));
     const value = typeof tool === "string" ? { tool, request: withIntegers(copy) } : { tool: tool.name, request: copy };
     const checked = intentOptions(options);
-    return this.run.begin(() => this.run.addCall("call", id, new Request(value, { request }), checked), this.call);
+    const declared = typeof tool === "string" ? this.run.task?.tools?.get(tool) : (tool as Partial<Tool>);
+    const notice = declared?.options?.notice === true;
+    const start = () => Object.assign(this.run.addCall("call", id, new Request(value, { request }), checked), { notice });
+    return this.run.begin(start, this.call);
   }
 
   /** Runs another task exactly once. It is cancelled if this run fails or is cancelled. Throws ChildFailed. */

@@ -23,6 +23,7 @@ import { NoReply } from "./streams.js";
 import { compensationRequest, type Kind, NotModelled, queueingOption, selectKey } from "./testing/testing-options.js";
 import { beforeKeptRollback, forgottenSignal, recordedNames, rewind, standingStep } from "./testing/testing-rewind.js";
 import { clearTimeout, setTimeout } from "./run/timers.js";
+import { UNUSED_WORK } from "./run/unused.js";
 import { OMITTED, runLookup, runTool } from "./tools/tools.js";
 import { revive } from "./values/type-changes.js";
 import { EVENT_PREFIX } from "./tools/undo.js";
@@ -821,7 +822,8 @@ export class TestRun<Out = unknown> {
       return this.end("failed", { reason: "decision_refused", detail });
     }
     const failure = decision.failure as Divergence | undefined;
-    if (failure?.reason === "replay_diverged" && this.task.options.on_diverged === "wait")
+    const onDiverged = this.task.options.on_diverged ?? (failure?.code === UNUSED_WORK && "wait");
+    if (failure?.reason === "replay_diverged" && onDiverged === "wait")
       this.runner.refuse("task", this.task.name, "on_diverged", ` (${failure.detail})`);
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries: decision.journal ?? [] });
     if (decision.progress) this.savedProgress.set(this.runId, { ...this.savedProgress.get(this.runId), ...decision.progress });

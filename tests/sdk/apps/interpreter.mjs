@@ -2,7 +2,7 @@
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { Accepted, ActionFailed, App, Fail, NotSent, Rejected, SignalTimeout, TaskFailed } from "holdfast-sdk";
-import { Runner } from "holdfast-sdk/testing";
+import { NotModelled, Runner } from "holdfast-sdk/testing";
 
 const app = new App();
 const LEAVES = ["step", "call", "child", "sleep", "signal"];
@@ -99,6 +99,12 @@ class Interpreter {
       }
     }
     if (op === "emit") return this.ctx.emit("mark", { name: node.id + path }) ?? null;
+    if (op === "unused") {
+      const handle = this.start(node.body, path);
+      this.started = [];
+      if (node.detach) handle.detach();
+      return null;
+    }
     if (op === "fail") throw new Fail("failed");
     if (op === "all") return this.ctx.all(node.items.map((item) => this.run(item, path)));
     if (op === "race") return await this.race(node, path);
@@ -139,14 +145,17 @@ app.task("broken", { retryMs: 2000 }, () => Promise.reject(new Error("broken")))
 async function execute({ id, program: root, rounds, crash_at }) {
   const runner = new Runner(app, { crashAt: crash_at ?? undefined });
   const run = await runner.start(program, { case: id, path: "", program: root });
-  for (const signals of rounds) {
-    await runner.advance("1m");
-    for (const [name, payload] of signals) await run.signal(name, payload);
+  let outcome;
+  try {
+    for (const signals of rounds) {
+      await runner.advance("1m");
+      for (const [name, payload] of signals) await run.signal(name, payload);
+    }
+    outcome = ["ok", await run.result()];
+  } catch (error) {
+    if (!(error instanceof TaskFailed || error instanceof NotModelled)) throw error;
+    outcome = error instanceof TaskFailed ? ["error", error.failure.detail] : ["waits", error.message];
   }
-  const outcome = await run.result().then(
-    (output) => ["ok", output],
-    (error) => (error instanceof TaskFailed ? ["error", error.failure.detail] : Promise.reject(error)),
-  );
   return { outcome, events: run.events.map(([, data]) => data.name) };
 }
 

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import holdfast
-from holdfast.testing import Runner
+from holdfast.testing import NotModelled, Runner
 
 app = holdfast.App()
 LEAVES = ("step", "call", "child", "sleep", "signal")
@@ -105,6 +105,12 @@ class Interpreter:
             return self.finished(node, path, value)
         if op == "emit":
             return self.ctx.emit("mark", {"name": node["id"] + path})
+        if op == "unused":
+            handle = self.start(node["body"], path)
+            self.started.clear()
+            if node["detach"]:
+                handle.detach()
+            return None
         if op == "fail":
             raise holdfast.Fail("failed")
         if op == "seq":
@@ -157,12 +163,14 @@ async def broken(ctx):
 def execute(case):
     runner = Runner(app, crash_at=case["crash_at"])
     run = runner.start(program, {"case": case["id"], "path": "", "program": case["program"]})
-    for signals in case["rounds"]:
-        runner.advance("1m")
-        for name, payload in signals:
-            run.signal(name, payload)
     try:
+        for signals in case["rounds"]:
+            runner.advance("1m")
+            for name, payload in signals:
+                run.signal(name, payload)
         outcome = ["ok", run.result()]
+    except NotModelled as error:
+        outcome = ["waits", str(error)]
     except holdfast.TaskFailed as error:
         outcome = ["error", error.failure["detail"]]
     return {"outcome": outcome, "events": [data["name"] for _, data in run.events]}

@@ -80,5 +80,20 @@ def case(seed):
     return {"seed": seed, "program": program, "rounds": [signals[a:b] for a, b in itertools.pairwise(cuts)]}
 
 
+def with_unused(plain):
+    """Return the case, in half of the seeds preceded by work whose handle the program never uses."""
+    rng = random.Random(f"unused {plain['seed']}")
+    items = []
+    for number in range(rng.choice([0, 0, 1, 2])):
+        op = rng.choice(["step", "call", "call"])
+        body = {
+            "op": op,
+            "id": f"u{number}",
+            "outcome": rng.choice(["ok", "fails", "flaky" if op == "step" else "lost"]),
+        }
+        items.append({"op": "unused", "body": body, "detach": rng.random() < 0.3})
+    return plain | {"program": {"op": "seq", "items": items + plain["program"]["items"]}}
+
+
 if __name__ == "__main__":
-    print(json.dumps(case(int(sys.argv[1])), indent=1))
+    print(json.dumps(with_unused(case(int(sys.argv[1]))), indent=1))

@@ -5,6 +5,7 @@ trace, checks that each entry was possible, and computes everything else.
 """
 
 import collections
+import re
 from dataclasses import dataclass
 
 from tests.sdk.programs.generate import NEVER_MS, SIGNALS
@@ -34,6 +35,7 @@ class Model:
         self.calls, self.events, self.steps = {}, [], {}
         self.consumed = collections.Counter()
         self.result = None
+        self.unused = []  # the nodes whose handles are neither used nor detached
         # Beside a step, a runner waits for a timer in real time. That wait moves the clock even if its race is over.
         self.clock_may_jump = False
         self.start(program, path, (), lambda result: setattr(self, "result", result))
@@ -41,6 +43,7 @@ class Model:
         for entry in traces[path]:
             self.complete(entry)
         assert self.result, f"the run {path!r} ended while it waited for {list(self.pending)}"
+        self.finish_unused()
 
     def start(self, node, path, branches, done):
         op, name = node["op"], node.get("id", "") + path
@@ -49,6 +52,9 @@ class Model:
             done(["ok", None])
         elif op == "fail":
             done(["error", "failed"])
+        elif op == "unused":
+            self.forget(node["body"], node["detach"])
+            done(["ok", None])
         elif op == "seq":
             self.sequence([(item, path) for item in node["items"]], [], branches, done)
         elif op == "loop":
@@ -67,6 +73,23 @@ class Model:
                 self.steps[name] = 0
             elif op == "child":
                 self.children[name] = Model(node["body"], f"_{name}", self.traces, self.virtual_time)
+
+    def forget(self, node, detached):
+        if node["op"] == "call":
+            self.calls[node["id"]] = None
+        else:
+            self.steps[node["id"]], self.clock_may_jump = 0, True
+        if not detached:
+            self.unused.append(node)
+
+    def finish_unused(self):
+        """A function that returns leaves the run to finish such work. If any fails, the run waits for a deploy."""
+        for node in self.unused if self.result[0] == "ok" else ():
+            if node["op"] == "step":
+                self.steps[node["id"]] = 1 if node["outcome"] == "ok" else 2
+        failed = [node["id"] for node in self.unused if node["outcome"] == "fails"]
+        if failed and self.result[0] == "ok":
+            self.result = ["waits", failed[0]]
 
     def sequence(self, rest, values, branches, done):
         def then(result):
@@ -145,7 +168,11 @@ class Model:
 
 
 def check(case, log, outcome, events, *, virtual_time, crashes):
-    """Compare an execution with the model. `outcome` is ["ok", OUTPUT] or ["error", the failure's detail]."""
+    """Compare an execution with the model. `outcome` is ["ok", OUTPUT], ["error", the failure's detail]
+    or, for a run that waits for a deploy, ["waits", the message].
+    """
+    if outcome[0] == "waits":
+        outcome = ["waits", re.search(r'"(\w+)" failed, and the task never used', outcome[1])[1]]
     reports = {line["report"]: line for line in log if "report" in line}
     model = Model(case["program"], "", {path: report["trace"] for path, report in reports.items()}, virtual_time)
     runs = list(model.runs())
@@ -164,6 +191,7 @@ def check(case, log, outcome, events, *, virtual_time, crashes):
     executions = collections.Counter(line["step"] for line in log if "step" in line)
     steps = {name: count for run in runs for name, count in run.steps.items()}
     assert executions.keys() <= steps.keys(), "a step ran that the model does not start"
+    repeats = crashes or outcome[0] == "waits"  # like a crash, a refusal discards the results that are unsaved
     for name, count in steps.items():
-        assert executions[name] >= count and (crashes or executions[name] <= (count or 2)), f"executions of {name}"
+        assert executions[name] >= count and (repeats or executions[name] <= (count or 2)), f"executions of {name}"
     return model

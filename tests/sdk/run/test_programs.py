@@ -45,7 +45,7 @@ def cases(seeds):
     if chosen := os.environ.get("PROGRAM_SEEDS"):
         first, last = map(int, chosen.split(":"))
         seeds = range(first, last + 1)
-    return [generate.case(seed) | {"id": f"seed-{seed}"} for seed in seeds]
+    return [generate.with_unused(generate.case(seed)) | {"id": f"seed-{seed}"} for seed in seeds]
 
 
 def log_of(folder, case):
@@ -110,7 +110,13 @@ def outcomes(cluster, batch):
     ended = (
         "SELECT count(*) FROM @schema@.agent_runs WHERE task_id LIKE 'seed-%%' AND status IN ('succeeded', 'failed')"
     )
-    wait_until(lambda: cluster.db.one(ended) == len(batch), PATIENCE * 3, "every program has ended")
+    waiting = "SELECT r.task_id, w.detail FROM @schema@.build_waits w JOIN @schema@.agent_runs r USING (run_id)"
+    wait_until(
+        lambda: cluster.db.one(ended) + len(cluster.db.sql(waiting)) == len(batch),
+        PATIENCE * 3,
+        "every program has ended or waits for a deploy",
+    )
+    found |= {task_id: ["waits", detail] for task_id, detail in cluster.db.sql(waiting)}
     with contextlib.closing(cluster.client.events()) as stream:
         while len(found) < len(batch):
             event = next(stream)

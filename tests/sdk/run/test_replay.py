@@ -87,14 +87,6 @@ def test_a_wrapped_failure_keeps_its_class_code_and_cause():
     assert "in failure" in raised.value.failure["traceback"]
 
 
-def test_the_failure_of_an_unawaited_step_is_reported(caplog):
-    async def task(ctx):
-        ctx.step("check", int, "x", retry=holdfast.Retry(attempts=2))
-
-    start(task).result()
-    assert 'step "check" was not awaited and failed' in caplog.text
-
-
 def test_no_branch_continues_while_the_run_finishes_an_unused_step():
     seen = []
 

@@ -38,3 +38,6 @@ type Execution interface {
 
 // Open returns the harness of a *holdfast.App. Package holdfast sets it.
 var Open func(app any) Harness
+
+// UnusedWork is the code of the divergence of a run whose unused work has failed or is unfinished.
+const UnusedWork = "unused_work"

@@ -72,6 +72,7 @@ type Operation struct {
 	Result    json.RawMessage `json:"result"`
 	SettledAt time.Time       `json:"settled_at,omitzero"`
 	Unsent    bool            `json:"unsent"`
+	Notice    bool            `json:"notice,omitzero"`
 }
 
 // Settled reports whether the status is final.

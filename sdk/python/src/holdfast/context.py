@@ -223,9 +223,10 @@ class Context(_Common):
         if not name.isprintable() and ("\0" in name or name != name.encode(errors="replace").decode()):
             raise ValueError(f"step name {name!r} contains a character that cannot be stored")
         timeout_ms = None if timeout is None else milliseconds(timeout)
-        action = self._run.create("step", name)
+        undo = _undo.take(kwargs)
+        action = self._run.step_order.create(name, function, args[2:], kwargs)
         action.function = function
-        if undo := _undo.take(kwargs):
+        if undo:
             _undo.register(self._run, action, undo)
         execute = functools.partial(_jobs.invoke, function, *args[2:], **kwargs)
         return self._run.add_step(action, lambda: around_step(name, execute), retry, timeout_ms)
@@ -257,6 +258,8 @@ class Context(_Common):
         request = _arguments.for_call(name, tool, args, kwargs, self._run.journal.starts.get(key))
         action = self._run.create("call", key)
         action.function = None if isinstance(tool, str) else tool.function
+        declared = self._run.tools.get(tool) if isinstance(tool, str) else tool
+        action.notice = bool(declared and declared.options.get("notice"))
         source = (args[0] if args else kwargs) if isinstance(tool, str) else tool.request(*args, **kwargs)
         return self._run.add_call(action, request, {"request": source}, **options)
 

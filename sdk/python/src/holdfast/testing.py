@@ -20,7 +20,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, cast, overload
 
-from ._run import _entity, _live, _loop, _publish, _replay, _replay_check
+from ._run import _entity, _live, _loop, _publish, _replay, _replay_check, _unused
 from ._run._actions import NO_LIMIT
 from ._run._event_waits import EventKey, signal_name
 from ._testing import _testing_options
@@ -781,7 +781,8 @@ class Run[Out]:
                 problem = "cannot have an undo, because a safe_to_repeat tool can fail after it has acted"
                 return self._end("failed", {"reason": "decision_refused", "detail": f'call "{intent["id"]}" {problem}'})
         if decision.get("failure", {}).get("reason") == "replay_diverged":
-            if self._task.options.get("on_diverged") == "wait":
+            default = "wait" if decision["failure"].get("code") == _unused.CODE else None
+            if self._task.options.get("on_diverged", default) == "wait":
                 self._runner._refuse("task", self._task.name, "on_diverged", decision["failure"]["detail"])
         self._revision += 1
         self._journal.append(

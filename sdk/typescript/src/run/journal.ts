@@ -5,7 +5,7 @@ import { PUBLISH } from "./publish.js";
 import { sortedJson } from "../values/values.js";
 
 export const PATCH = "$patch:";
-const FORMAT = 2;
+const FORMAT = 3;
 const MAX_ITEMS = [
   ["events", 100],
   ["publish", 100],
@@ -87,6 +87,11 @@ export class Journal {
     return this.results.length > 0 || this.starts.size > 0;
   }
 
+  /** False if a release before 0.11.0 began the run. */
+  get checksUnusedWork(): boolean {
+    return (this.format ?? FORMAT) >= FORMAT;
+  }
+
   /** Gives a value from the pod the same key order with and without encryption. Older runs keep the order they saw. */
   ordered(value: unknown): unknown {
     return this.format === 1 ? value : inStoredOrder(value);
@@ -109,7 +114,7 @@ export class Journal {
       else if (entry.type === "listen") this.listening.add(entry.name);
       else if (entry.type === "memo") this.memos.set(entry.key, entry.value);
       else if (entry.type === "defaults") this.defaults.set(entry.digest, entry.defaults);
-      else if (entry.type === "reset") this.resets++;
+      else if (entry.type === "reset") this.resets = entry.count ?? this.resets + 1; // the pod deletes old ones
       else if (entry.type === "timer") this.timers.set(entry.name, entry.until);
       else if (entry.type === "lost" && !entry.late) this.lost.add(entry.name);
       else if (entry.type === "done" || entry.type === "lost" || entry.type === "fired") this.results.push(entry);

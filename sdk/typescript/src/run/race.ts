@@ -13,6 +13,7 @@ type Entries = [key: string, branch: unknown][];
 function contenders(run: Run, name: string, entries: Entries): Entries {
   const handles = entries.filter((entry): entry is [string, Action] => entry[1] instanceof Action);
   const done = handles.filter(([, action]) => action.done);
+  for (const [, action] of handles) action.used = true;
   if (!done.length) return entries;
   let late: string[] = [];
   if (!run.journal.starts.has(name)) {
@@ -72,6 +73,7 @@ export async function race(run: Run, work: Record<string, unknown>): Promise<{ k
     const direct = branch instanceof Action;
     const started = direct || typeof branch === "function" || !durable ? undefined : strandOf(run, key, branch);
     const strand = started ?? new Strand(strands, own);
+    strands.use(strand);
     strand.consumers.set(own, Infinity);
     if (direct) {
       const wake = () => queueMicrotask(() => settle(!!branch.error, branch.error ?? branch.value));

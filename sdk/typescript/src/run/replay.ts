@@ -47,6 +47,7 @@ import { isolated, report } from "../worker/sentry.js";
 import { isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
 import { type Defeat, Strands, tick } from "./strands.js";
 import { clearTimeout, performance, queueMicrotask, setImmediate, setTimeout } from "./timers.js";
+import { firstProblem, UNUSED_WORK } from "./unused.js";
 import { revive } from "../values/type-changes.js";
 import { attachUndo, registerUndo, type Undo } from "../tools/undo.js";
 
@@ -162,7 +163,7 @@ export class Run {
   private sorted = true;
   private sequence = 0;
   /** Includes finished actions whose waiters belong to a losing branch. */
-  private readonly awaited = new Set<Action>();
+  readonly awaited = new Set<Action>();
   /** Losers that release 0.2.0 did not stop. */
   private readonly uncut = new Map<string, () => void>();
   /** Unsaved patch entries that lack `next`. */
@@ -633,6 +634,7 @@ export class Run {
     this.journal.add({
       type: "reset",
       names: actions.filter((a, i) => i >= cut || (a.error && a.position >= cut)).map((a) => a.name),
+      count: this.journal.resets + 1,
     });
   }
 
@@ -658,6 +660,22 @@ export class Run {
     this.divergence = { reason: "replay_diverged", step: REFUSAL, detail }; // for holdfast replay
     this.ending = divergenceDecision(this.divergence);
     this.touch();
+  }
+
+  /** Like a divergence, this makes the run wait for other code. */
+  private refuseUnused(): boolean {
+    const problem = this.journal.checksUnusedWork && !this.linkFailure && firstProblem(this);
+    if (!problem) return false;
+    this.journal.discard();
+    this.divergence = { reason: "replay_diverged", code: UNUSED_WORK, ...problem };
+    this.ending = divergenceDecision(this.divergence);
+    return true;
+  }
+
+  /** Describes the failure of a step, call or child, even if the function has not been given it. */
+  failureOf(action: Action): string | undefined {
+    if (action.kind === "signal") return undefined;
+    return (action.intent && this.callResult(action.name)?.error) || action.error?.message;
   }
 
   private checkAwaits(): void {
@@ -1110,6 +1128,7 @@ export class Run {
     });
     if (blocking.length)
       this.park(new Set(blocking), [], blocking.some((action) => action.detached) ? [this.nowMs() + POLL_MS] : []);
+    else if (this.refuseUnused()) this.touch();
     else this.commit({ ...ending, detach: this.operationIds(unsettled) });
   }
 

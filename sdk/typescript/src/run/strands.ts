@@ -29,6 +29,14 @@ export class Strand {
   promise?: Promise<unknown>;
   /** The Promise.race() or Promise.any() that made this promise to wrap a handle. */
   entryOf?: Strand;
+  /** Set if it is the call of an async function, which may have no name. */
+  functionName?: string;
+  /** Something has awaited or raced its promise, or given it a callback. */
+  used = false;
+  /** It, or a strand that it started, has used ctx. */
+  durable = false;
+  /** Known only for Strands.helpers. */
+  rejection?: { error: unknown };
 
   constructor(
     readonly run: Strands,
@@ -120,6 +128,8 @@ export class Strands {
   readonly root: Strand = new Strand(this);
   /** Unsettled promises that code outside the run may have to resolve. */
   readonly external = new Set<Strand>();
+  /** Async functions that have used ctx, until their promises are used or fulfilled. */
+  readonly helpers = new Set<Strand>();
   private readonly imported = new WeakMap<object, Strand>();
   private traced = 0;
   /** The latest Promise.race(), and a promise that is either one of its entries or the next race. */
@@ -147,7 +157,24 @@ export class Strands {
   /** The same, for a use of ctx. */
   caller(): Strand {
     this.traced = 0;
-    return this.current();
+    const caller = this.current();
+    for (let strand: Strand | undefined = caller; strand && !strand.durable; strand = strand.owner) {
+      strand.durable = true;
+      if (strand.functionName !== undefined && strand.promise && !strand.used) this.watch(strand, strand.promise);
+    }
+    return caller;
+  }
+
+  private watch(helper: Strand, promise: Promise<unknown>): void {
+    this.helpers.add(helper);
+    const [fulfilled, rejected] = [() => this.helpers.delete(helper), (error: unknown) => (helper.rejection = { error })];
+    void Strands.assign(new Strand(this), () => Promise.prototype.then.call(promise, fulfilled, rejected));
+  }
+
+  use(strand?: Strand): void {
+    if (!strand) return;
+    strand.used = true;
+    this.helpers.delete(strand);
   }
 
   /** Returns a strand for a wait that the calling code begins. */
@@ -217,7 +244,10 @@ export class Strands {
 
   /** @internal */
   created(promise: object, parent?: object): Tag {
-    if (++this.traced > MAX_TRACED) return { strand: this.innermost(), borrowed: true, untraced: true, reacts: true };
+    if (++this.traced > MAX_TRACED) {
+      this.use(parent && tags.get(parent)?.strand);
+      return { strand: this.innermost(), borrowed: true, untraced: true, reacts: true };
+    }
     const source = parent && this.source(parent);
     // An await of a handle wraps it in a promise, whose parent is the function's own, and then awaits the wrapper.
     const resumed = parent && !open.length;
@@ -228,6 +258,7 @@ export class Strands {
     const inRace = isRace(sites[0]) || (isBuiltIn(sites[0]) && isRace(sites[1]));
     if (inRace && parent) this.noteRace(undefined, source);
     if (source === this.innermost()) return { strand: source, borrowed: true };
+    this.use(source);
     if (parent && (!isBuiltIn(sites[0]) || COMPILED_AWAIT.test(nameOf(sites[1])))) {
       const strand = this.innermost();
       if (open.at(-1)?.depth === sites.length) open.pop();
@@ -242,6 +273,7 @@ export class Strands {
     if (!parent) {
       if (inRace) this.noteRace(strand);
       const combines = isBuiltIn(sites[0]) && !COMPILED_ENTRY.test(nameOf(sites[1]));
+      if (!combines) strand.functionName = isBuiltIn(sites[0]) ? nameOf(sites[2]) : nameOf(sites[0]);
       open.push({ strand, depth: sites.length, site: identify(sites[0]), combines });
       if (combines && nameOf(sites[0]) === "Promise") this.external.add(strand);
     }

@@ -55,7 +55,7 @@ export type Entry = { format?: number } & (
   | { type: "memo"; name: string; key: string; value: string }
   | { type: "response"; name: string }
   | { type: "timer"; name: string; until: number }
-  | { type: "reset"; names: string[] }
+  | { type: "reset"; names: string[]; count?: number }
 );
 
 export interface JournalRow {
@@ -71,6 +71,7 @@ export interface LedgerRow {
   status: string;
   result: unknown;
   unsent: boolean;
+  notice?: boolean;
 }
 export interface Signal {
   signal_id: string;
@@ -164,6 +165,7 @@ export interface Decision extends Batch {
 
 export interface Divergence {
   reason: "replay_diverged";
+  code?: string;
   step: string | null;
   detail: string;
   cause?: unknown;

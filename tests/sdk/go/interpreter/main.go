@@ -28,6 +28,7 @@ type (
 		TimeoutMS *int64 `json:"timeout_ms"`
 		Times     int    `json:"times"`
 		Style     int    `json:"style"`
+		Detach    bool   `json:"detach"`
 		Items     []node `json:"items"`
 		Body      *node  `json:"body"`
 		Handler   *node  `json:"handler"`
@@ -113,11 +114,12 @@ type interpreter struct {
 // leaf is an action that has started. wait adds it to the trace.
 type leaf struct {
 	hf.Awaitable
-	wait func() (any, error)
+	detach func()
+	wait   func() (any, error)
 }
 
 func traced[T any](in *interpreter, name string, future *hf.Future[T], convert func(T) any) leaf {
-	return leaf{future, func() (any, error) {
+	return leaf{future, func() { future.Detach() }, func() (any, error) {
 		value, err := future.Wait()
 		if err != nil {
 			in.trace = append(in.trace, name+"!")
@@ -187,7 +189,7 @@ func (in *interpreter) race(n node, path string) (any, error) {
 			if n.Style%3 == 2 {
 				branch = hf.Go(in.ctx, branch.Wait)
 			}
-			contender = leaf{branch, branch.Wait}
+			contender = leaf{Awaitable: branch, wait: branch.Wait}
 		}
 		futures, waits = append(futures, contender.Awaitable), append(waits, contender.wait)
 	}
@@ -200,6 +202,13 @@ func (in *interpreter) run(n node, path string) (any, error) {
 	switch n.Op {
 	case "emit":
 		return nil, in.ctx.Emit("mark", object{"name": n.ID + path})
+	case "unused":
+		started := in.start(*n.Body, path)
+		in.started = nil
+		if n.Detach {
+			started.detach()
+		}
+		return nil, nil
 	case "fail":
 		return nil, hf.Fail(errors.New("failed"))
 	case "seq", "loop":
@@ -258,6 +267,22 @@ func program(ctx *hf.Context, given input) (any, error) {
 	return value, nil
 }
 
+// play returns the runner's panic as an error.
+func play(runner *holdfasttest.Runner, run *holdfasttest.Run[any], rounds [][][2]any) (value any, err error) {
+	defer func() {
+		if refusal := recover(); refusal != nil {
+			err = refusal.(error)
+		}
+	}()
+	for _, signals := range rounds {
+		runner.Advance(time.Minute)
+		for _, signal := range signals {
+			run.Signal(signal[0].(string), signal[1])
+		}
+	}
+	return run.Result()
+}
+
 func executeCases() {
 	for decoder := json.NewDecoder(os.Stdin); decoder.More(); {
 		var given struct {
@@ -272,16 +297,12 @@ func executeCases() {
 			runner.CrashAt(*given.CrashAt)
 		}
 		run := holdfasttest.Start(runner, programTask, input{given.ID, "", given.Program})
-		for _, signals := range given.Rounds {
-			runner.Advance(time.Minute)
-			for _, signal := range signals {
-				run.Signal(signal[0].(string), signal[1])
-			}
-		}
-		value, err := run.Result()
+		value, err := play(runner, run, given.Rounds)
 		outcome, events := []any{"ok", value}, []any{}
 		if failed := (*hf.TaskError)(nil); errors.As(err, &failed) {
 			outcome = []any{"error", failed.Failure.Detail}
+		} else if errors.Is(err, holdfasttest.ErrNotModelled) {
+			outcome = []any{"waits", err.Error()}
 		} else if err != nil {
 			outcome = []any{"blocked", err.Error()}
 		}

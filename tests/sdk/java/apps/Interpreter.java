@@ -25,6 +25,7 @@ import holdfast.Task;
 import holdfast.TaskFailedException;
 import holdfast.Tool;
 import holdfast.internal.Json;
+import holdfast.testing.NotModelledException;
 import holdfast.testing.Runner;
 import holdfast.testing.TestRun;
 import java.io.FileInputStream;
@@ -192,6 +193,14 @@ public final class Interpreter {
                 ctx.emit("mark", Map.of("name", node.get("id").asText() + path));
                 yield null;
             }
+            case "unused" -> {
+                Handle<?> handle = start(node.get("body"), path);
+                started.clear();
+                if (node.get("detach").asBoolean()) {
+                    handle.detach();
+                }
+                yield null;
+            }
             case "fail" -> throw new FailException("failed");
             case "seq" ->
                 Json.items(node.get("items")).map(item -> run(item, path)).toList();
@@ -270,13 +279,15 @@ public final class Interpreter {
                                 ? -1
                                 : test.get("crash_at").asInt());
         TestRun<Object> run = runner.start(PROGRAM, new Input(test.get("id").asText(), "", test.get("program")));
-        for (JsonNode round : test.get("rounds")) {
-            runner.advance(Duration.ofMinutes(1));
-            round.forEach(signal -> run.signal(signal.get(0).asText(), signal.get(1)));
-        }
         List<Object> outcome;
         try {
+            for (JsonNode round : test.get("rounds")) {
+                runner.advance(Duration.ofMinutes(1));
+                round.forEach(signal -> run.signal(signal.get(0).asText(), signal.get(1)));
+            }
             outcome = Arrays.asList("ok", run.result());
+        } catch (NotModelledException e) {
+            outcome = List.of("waits", e.getMessage());
         } catch (TaskFailedException e) {
             outcome = List.of("error", e.failure().get("detail"));
         }

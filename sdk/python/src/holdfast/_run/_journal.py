@@ -9,7 +9,7 @@ from .._values._values import Object, dumps
 from . import _publish
 
 PATCH = "$patch:"
-_FORMAT = 2
+_FORMAT = 3
 _MAX_ITEMS = {"events": 100, "publish": 100, "intents": 1000, "undos": 1000, "journal": 2000}
 MAX_BATCH_BYTES = 500_000  # leaves room for encryption under the default of max_body_bytes
 _SMALL_ITEM_BYTES = 200
@@ -29,6 +29,7 @@ class Journal:
         self.patches: dict[str, Object] = {}  # the same for ctx.patched(), whose call may have been removed
         self.inherited_undos: dict[str, Object] = {}  # a retry need not reach these starts
         self.results: deque[Object] = deque()  # recorded results that it has not been given
+        self.steps: dict[str, Object] = {}  # those results of steps that have `args`, by that field
         self.failed: set[str] = set()
         self.attempts: dict[str, Object] = {}
         self.lost: set[str] = set()  # races whose losing branches were stopped at once
@@ -61,6 +62,11 @@ class Journal:
     def replaying(self) -> bool:
         return bool(self.results or self.starts)
 
+    @property
+    def checks_unused_work(self) -> bool:
+        """False if a release before 0.11.0 began the run."""
+        return (self._format or _FORMAT) >= _FORMAT
+
     def ordered(self, value: Any) -> Any:
         """Give a value from the pod the same key order with and without encryption. Older runs keep the order they saw."""
         return value if self._format == 1 else stored(value)
@@ -70,7 +76,8 @@ class Journal:
         for entry in entries:
             self._loaded += 1
             kind, entry = entry["type"], {**entry, "index": self._loaded}
-            self.resets += kind == "reset"
+            if kind == "reset":  # the pod deletes old ones
+                self.resets = entry.get("count", self.resets + 1)
             if kind == "start" and entry["name"].startswith(PATCH):
                 self.patches[entry["name"]] = entry
                 unfollowed.append(entry)
@@ -92,6 +99,8 @@ class Journal:
                 self.lost.add(entry["name"])
             elif kind in ("done", "lost", "fired"):
                 self.results.append(entry)
+                if "args" in entry:
+                    self.steps[entry["args"]] = entry
                 if "error" in entry:
                     self.failed.add(entry["name"])
 

@@ -18,6 +18,7 @@ from .._worker import _lingering, _offloaded, _service_loop
 from .._worker._threads import Threads
 from ._determinism import Watch
 from ._foreign import Foreign, note_creator, self_contained
+from ._helpers import Helper, Helpers, watch_coroutines
 
 current: contextvars.ContextVar[Activity | None] = contextvars.ContextVar("holdfast_activity", default=None)
 
@@ -27,13 +28,13 @@ class Branch:
 
     def __init__(self, parent: Branch | None) -> None:
         self.cut = False
-        self._parent = parent
+        self.parent = parent
 
     @property
     def lost(self) -> bool:
         outer: Branch | None = self
         while outer and not outer.cut:
-            outer = outer._parent
+            outer = outer.parent
         return outer is not None
 
 
@@ -50,6 +51,7 @@ class Activity:
         self.tasks: dict[asyncio.Future[Any], Branch] = {}  # unfinished ones
         self.unblocked: set[asyncio.Future[Any] | None] = set()  # those that are not waiting for an action
         self.foreign = Foreign()
+        self.helpers = Helpers()
         self.thread = threading.get_ident()
         self._on_idle: Callable[[], None] | None = on_idle
         self._loop = asyncio.get_running_loop()
@@ -60,6 +62,8 @@ class Activity:
     def forget(self, task: asyncio.Future[Any]) -> None:
         del self.tasks[task]
         self.unblocked.discard(task)
+        if isinstance(task, Helper) and task in self.helpers.unused and not (task.cancelled() or task._exception):
+            del self.helpers.unused[task]
 
     def touch(self) -> None:
         if self._scheduled:
@@ -82,12 +86,19 @@ class Activity:
 
     def close(self) -> None:
         self._on_idle = None
+        self.helpers.close()
+
+
+def _current_helpers() -> Helpers | None:
+    activity, scope = current.get(), branch.get()
+    return activity.helpers if activity and not (scope and scope.lost) else None
 
 
 class Loop(asyncio.SelectorEventLoop):
     def __init__(self) -> None:
         super().__init__()
         self.set_default_executor(Threads())
+        watch_coroutines(_current_helpers)
 
     async def shutdown_default_executor(self, *_: object, **__: object) -> None:
         """Threads has nothing to join, and asyncio's thread for this can crash an interpreter that is exiting."""
@@ -101,12 +112,18 @@ class Loop(asyncio.SelectorEventLoop):
             context.run(branch.set, own)
         else:  # the caller's context may be shared, so it is left unchanged
             own = Branch(None)
-        task = super().create_task(coro, context=context, **options)
+        if current.get() is activity and self.get_task_factory() is None:
+            task: asyncio.Task[Any] = Helper(coro, loop=self, context=context, **options)
+        else:
+            task = super().create_task(coro, context=context, **options)
         activity.tasks[task] = own
         activity.unblocked.add(task)
         if self_contained:
             note_creator(task, sys._getframe(1))
         task.add_done_callback(activity.forget, context=contextvars.Context())
+        if isinstance(task, Helper):
+            task.branch, task.helpers = own, activity.helpers
+            activity.helpers.unused[task] = None
         return task
 
     def call_soon(self, callback: Any, *args: Any, context: contextvars.Context | None = None) -> asyncio.Handle:  # type: ignore[override]

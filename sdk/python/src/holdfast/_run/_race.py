@@ -11,6 +11,8 @@ from ._replay import Handle, Run
 def _contenders(run: Run, name: str, work: dict[str, Awaitable[Any]]) -> dict[str, Awaitable[Any]]:
     """Leave out handles that have finished, unless theirs is the earliest result."""
     actions = {key: item._action for key, item in work.items() if isinstance(item, Handle)}
+    for action in actions.values():
+        action.used = True
     done = [key for key, action in actions.items() if action.done]
     if not done:
         return work

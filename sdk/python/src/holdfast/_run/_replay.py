@@ -11,9 +11,10 @@ import logging
 import sys
 import threading
 import time
+import traceback
 import weakref
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Generator
+from collections.abc import Awaitable, Callable, Collection, Generator, Mapping
 from datetime import datetime
 from typing import Any, NoReturn, Self, cast
 
@@ -23,15 +24,18 @@ from .._tools._requests import Request
 from .._values import _inputs, _json
 from .._values._values import Object, convert_result, dumps, plain
 from .._worker import _jobs, _lingering, _sentry
-from . import _awaits, _loop, _memo
+from . import _awaits, _loop, _memo, _unused
 from ._actions import NO_LIMIT, Action, Retry, Step, is_reported
 from ._determinism import Watch
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
+from ._helpers import Helper
 from ._journal import MAX_BATCH_BYTES, PATCH, Journal
 from ._loop import Branch, branch
 from ._progress import PLAIN_JOB, Progress, Save
+from ._step_order import StepOrder
 from ._steps import Attempt, Steps, is_task_timeout
+lazy from ..app import Tool
 
 Send = Callable[[str, Any], None]
 Order = tuple[int, bool, int]
@@ -104,6 +108,7 @@ class Run:
     timeout_ms = 300_000  # the task's, which also applies to steps that have none
     preserve_types = False
     is_plain = False
+    tools: Mapping[str, Tool[..., Any]] = frozendict()  # of the task's App
     batch_records: tuple[Object | None, ...] = ()
     max_poll_ms = 3_600_000  # between two looks at a future that code outside the run resolves
     patience_ms = 10_000  # how long foreign timers and sockets can delay a decision
@@ -142,6 +147,8 @@ class Run:
         self.lingering = _lingering.Lingering(self.activity.touch)
         self._threads = _lingering.Jobs()  # of the function
         self._steps = Steps(self)
+        self.step_order = StepOrder(self)
+        self._helpers: list[tuple[Helper, list[Action]]] = []  # that the function had not used when it returned
         self._events = EventWaits(self.journal)
         self._names: Counter[str] = Counter()
         self._operations: dict[str, Object] = {}
@@ -153,7 +160,7 @@ class Run:
         self._waits: dict[str, Action] = {}  # unfinished sleeps and signal waits
         self._finished: list[tuple[Order, Action, Object]] = []  # a heap
         self._sequence = itertools.count()
-        self._awaited: set[Action] = set()
+        self.awaited: set[Action] = set()
         self._uncut: dict[str, list[Branch]] = {}  # losers that release 0.2.0 did not stop
         self._unfollowed: list[Object] = []  # unsaved patch entries that lack `next`
         self._first_new: int | None = None  # the index of the first start that was not in the journal
@@ -244,12 +251,13 @@ class Run:
             self._keepalive.cancel()
         self._steps.cancel()
         self._steps.queued.clear()
+        self._helpers = []
         self.progress.settle(durable=False)
         if self._task:
             if self._task.cancel():
                 self.lingering.add(self._task, self._threads)
             self._task = None
-        for action in self._awaited:
+        for action in self.awaited:
             for waiter in action.waiters:
                 waiter.cancel()
 
@@ -267,9 +275,12 @@ class Run:
 
     def _check_caller(self) -> Branch | None:
         self.refuse_if_plain()
+        is_own = _loop.current.get() is self.activity and threading.get_ident() == self.activity.thread
+        if is_own and self.activity.helpers.unused and isinstance(task := asyncio.current_task(), Helper):
+            task.is_durable = True
         if self.closed or self._ending:
             raise asyncio.CancelledError
-        if _loop.current.get() is not self.activity or threading.get_ident() != self.activity.thread:
+        if not is_own:
             raise errors.Fail(
                 "ctx and its handles cannot be used inside a step or another thread; move this to the task function",
                 reason="invalid_use",
@@ -396,6 +407,14 @@ class Run:
         self._steps.queued[action.name] = Step(action, execute, retry, timeout_ms, _loop.context_for(None))
         return Handle(self, action)
 
+    def swap_steps(self, first: Action, second: Action) -> None:
+        """Exchange the names of two steps that have not begun to execute."""
+        queued = self._steps.queued
+        steps = [queued.pop(action.name) for action in (first, second) if action.name in queued]
+        first.name, second.name = second.name, first.name
+        self.actions = {action.name: action for action in self.actions.values()}
+        queued.update({step.action.name: step for step in steps})
+
     def add_call(self, action: Action, sent: _arguments.Request, source: Object, **options: Any) -> Handle[Any]:
         request = Request(sent.body, sent.body | source, text=sent.text)
         value, version = request.value, options.get("effect_version", 1)
@@ -432,21 +451,27 @@ class Run:
 
     async def wait(self, action: Action) -> Any:
         scope = self._check_caller()
+        action.used = True
         if not action.done:
             waiter = asyncio.get_running_loop().create_future()
             action.waiters[waiter] = scope
-            self._awaited.add(action)
+            self.awaited.add(action)
             task = asyncio.current_task()
             self.activity.unblocked.discard(task)
             try:
                 await waiter
+            except asyncio.CancelledError:
+                if not self.closed:
+                    for frame, _ in traceback.walk_stack(sys._getframe(1)):
+                        self.activity.helpers.spare(frame)
+                raise
             finally:
                 if task in self.activity.tasks:
                     self.activity.unblocked.add(task)
                 del task  # the traceback of its cancellation would make a reference cycle
                 del action.waiters[waiter]
                 if not action.waiters:
-                    self._awaited.discard(action)
+                    self.awaited.discard(action)
                     action.abandoned = not action.done
                     self._changes += 1
         action.observed = True
@@ -482,7 +507,7 @@ class Run:
     def _cut(self, branches: list[Branch]) -> None:
         for loser in branches:
             loser.cut = True
-        for action in self._awaited:
+        for action in self.awaited:
             for waiter, scope in action.waiters.items():
                 if scope and scope.lost:
                     waiter.cancel()
@@ -518,7 +543,9 @@ class Run:
                 self._fail(error)
         else:
             if skipped := self._skipped():
-                self._diverge(skipped)
+                self.diverge(skipped)
+            self._refuse_unused(_unused.dropped_coroutine(self))
+            self._helpers = _unused.open_helpers(self)
             if self.next_input is not None:
                 failure = {"failure": self.link_failure} if self.link_failure else {}
                 self._ending = self._ending or {"decision": "continue_as_new", "input": self.next_input, **failure}
@@ -539,6 +566,7 @@ class Run:
         """Return whether any is unfinished. Other results are not given, so that no branch continues."""
         while self.unused and self.journal.results:
             entry = self.journal.results.popleft()
+            self.step_order.prepare(entry)
             if entry["type"] == "done" and (action := self.actions.get(entry["name"])) in self.unused:
                 self._give(action, entry)
         while self.unused and self._finished:
@@ -567,13 +595,13 @@ class Run:
         failure, main = errors.describe(error), errors.unwrap(error)
         final = isinstance(main, errors.Fail | errors.ActionFailed)
         if self.mismatch and isinstance(main, AttributeError | TypeError):  # it got plain JSON instead of a model
-            self._diverge(*self.mismatch, cause=failure)
+            self.diverge(*self.mismatch, cause=failure)
             return
         self.input_rejected |= isinstance(main, errors.InvalidSignal)
         if not final:
             log.warning("task %s raised an exception", self.context["task_id"], exc_info=error)
         if skipped := self._skipped():
-            self._diverge(skipped, f"was not reached, because the task raised {failure['detail']}", cause=failure)
+            self.diverge(skipped, f"was not reached, because the task raised {failure['detail']}", cause=failure)
             return
         if isinstance(main, errors.StepFailed) and is_task_timeout(main.failure):
             failure["reason"] = "timeout"
@@ -595,9 +623,9 @@ class Run:
         responded = cause and any(a.intent or a.kind == "step" for a in actions[cause.position :])
         cut = cause.position if cause and not responded else len(actions)
         names = [a.name for i, a in enumerate(actions) if i >= cut or (a.error and a.position >= cut)]
-        self.journal.add(journal={"type": "reset", "names": names})
+        self.journal.add(journal={"type": "reset", "names": names, "count": self.journal.resets + 1})
 
-    def _diverge(self, entry: Object, problem: str = "was not reached", **more: object) -> None:
+    def diverge(self, entry: Object, problem: str = "was not reached", **more: object) -> None:
         what = "patch" if entry["name"].startswith(PATCH) else entry["kind"]
         name = entry["name"].removeprefix(PATCH)
         detail = f'replay diverged: recorded {what} "{name}" {problem}; the code changed or is not deterministic'
@@ -608,6 +636,24 @@ class Run:
             self.divergence = {"reason": "replay_diverged", "step": entry["name"], "detail": detail, **more}
             self._ending = _divergence(self.divergence)
         self.activity.touch()
+
+    def _refuse_unused(self, problem: _unused.Problem | None) -> bool:
+        """Like a divergence, this makes the run wait for other code."""
+        if not problem or self.divergence or self.link_failure or not self.journal.checks_unused_work:
+            return False
+        self.journal.discard()
+        self.divergence = {"reason": "replay_diverged", "code": _unused.CODE, **problem._asdict()}
+        self._ending = _divergence(self.divergence)
+        return True
+
+    def is_notice(self, action: Action) -> bool:
+        return action.notice or bool(action.intent and self._operations.get(action.name, {}).get("notice"))
+
+    def failure_of(self, action: Action) -> str | None:
+        """Describe the failure of a step, call or child, even if the function has not been given it."""
+        if action.intent and self._status(action.name) in _SETTLED:
+            return self._call_result(action.name).get("error")
+        return str(action.error) if action.error and action.kind != "signal" else None
 
     def await_other_code(self, detail: str) -> NoReturn:
         """Refuse this code. It is recorded like a step's failed attempt, so the run is reported but never fails."""
@@ -623,7 +669,7 @@ class Run:
         raise asyncio.CancelledError
 
     def diverge_here(self, entry: Object, problem: str) -> NoReturn:
-        self._diverge(entry, problem)
+        self.diverge(entry, problem)
         raise asyncio.CancelledError
 
     def _report_unawaited(self) -> None:
@@ -686,6 +732,7 @@ class Run:
         for unfinished in (self._calls, self._unregistered, self._waits, self._steps.queued):
             unfinished.pop(action.name, None)
         self.unused.discard(action)
+        self.step_order.note_result(action, entry)
         if "error" in entry:
             self._unanswered = True
             action.error = _ERRORS[action.kind](action.name, json.loads(entry["error"]))
@@ -712,6 +759,10 @@ class Run:
         journal, foreign = self.journal, self.activity.foreign
         entry = journal.results[0] if journal.results else None
         start = next(iter(journal.starts.values()), None)
+        if entry:
+            self.step_order.prepare(entry)
+        if self._ending:
+            return
         if entry and entry["type"] == "lost":
             self._cut(self._uncut.pop(journal.results.popleft()["name"], []))
         elif entry and entry["type"] == "fired":
@@ -732,7 +783,7 @@ class Run:
             journal.results.popleft()
             self._give(action, entry)
         elif not self._await_foreign():
-            self._diverge(entry or cast(Object, start))
+            self.diverge(entry or cast(Object, start))
 
     def _adopt(self, action: Action) -> None:
         """In a retry, let the database adopt or repeat the earlier run's calls. Nothing new is committed."""
@@ -809,6 +860,8 @@ class Run:
 
     def _record(self, action: Action, order: Order, result: Object, **along: object) -> None:
         entry = {"type": "done", "name": action.name, "kind": action.kind, "at": order[0], **result}
+        if action.arguments:
+            entry["args"] = action.arguments
         self.journal.add(None if result else 0, journal=entry, **along)
         self._give(action, entry)
 
@@ -825,24 +878,27 @@ class Run:
         mattered = foreign.fired and self._overlapped and self._changes != self._changes_seen
         if mattered and not self._ending and not self.journal.replaying:
             self.journal.add(0, journal={"type": "fired", "name": foreign.fired})
-        foreign.fired, self._changes_seen, self._overlapped = None, self._changes, bool(self._awaited)
+        foreign.fired, self._changes_seen, self._overlapped = None, self._changes, bool(self.awaited)
         if self._send is None or self._saving:
             return
+        # The run records nothing after a dropped coroutine, so that the code with `await` can replay it.
+        if self.activity.helpers.dropped and not self._ending:
+            self._refuse_unused(_unused.dropped_coroutine(self))
         if self._collect_unused_steps():
             self._work()
         elif self._ending:
             self._end(self._ending)
         elif self.journal.replaying:
-            if self._awaited:
+            if self.awaited:
                 self._replay_one()
         elif self.journal.patches and (patch := self._missing_patch()):
-            if self._awaited and not self._await_foreign():
-                self._diverge(patch)
+            if self.awaited and not self._await_foreign():
+                self.diverge(patch)
         elif self._uncut:
             race, branches = self._uncut.popitem()
             self.journal.add(0, journal={"type": "lost", "name": race, "late": True})
             self._cut(branches)
-        elif not (self._awaited and self._complete_one()):
+        elif not (self.awaited and self._complete_one()):
             self._work()
 
     def _register(self) -> None:
@@ -861,8 +917,8 @@ class Run:
         due = [step for step in queued if steps.due_ms(step) <= now]
         times = [steps.due_ms(step) for step in queued if steps.due_ms(step) > now]
         times += [action.until for action in waits if action.until is not None]
-        idle, hold = bool(self._awaited or self.unused) and not steps.running, False
-        if self._awaited and not self._ending and (self.activity.foreign.pending() or (idle and not due)):
+        idle, hold = bool(self.awaited or self.unused) and not steps.running, False
+        if self.awaited and not self._ending and (self.activity.foreign.pending() or (idle and not due)):
             if self._fire_recorded_timer(times):
                 return
             if idle and not due:
@@ -872,7 +928,7 @@ class Run:
         elif idle and self._draining:
             self._commit({"decision": "continue", "keep": True})
         elif self.journal.unsaved:
-            if self._awaited or self.unused or due or not self._unfollowed:
+            if self.awaited or self.unused or due or not self._unfollowed:
                 self._commit(None)  # earlier results are durable before another step starts
         elif idle and (due or self._unregistered) and self.lingering:
             self._commit({"decision": "continue", "keep": True})  # the pod resumes it once that attempt has stopped
@@ -1007,6 +1063,8 @@ class Run:
         ]
         if blocking:
             self._park(blocking, [], [self.now_ms() + _POLL_MS for a in blocking if a.detached])
+        elif self._refuse_unused(_unused.first_problem(self, self._helpers)):
+            self.activity.touch()
         else:
             self._commit({**ending, "detach": [self._operation_id(a) for a in unsettled]})
 

@@ -27,7 +27,7 @@ class _DryRun(Run):
         """The code that would fail on the plain JSON may lie beyond the last recorded step."""
         super()._note_mismatch(entry, problem)
         if self.mismatch and not self.context.get("masked"):
-            self._diverge(*self.mismatch)
+            self.diverge(*self.mismatch)
 
     def _complete_one(self) -> bool:
         return False

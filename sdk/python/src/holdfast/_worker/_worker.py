@@ -51,6 +51,7 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
     _sentry.isolate_task()
     _logs.enter_task(run.context, run.is_repeating)
     run.preserve_types = task.hooks.preserve_types
+    run.tools = task.hooks.tools
     run.is_plain = task.is_plain
     is_async = task._is_async or inspect.iscoroutinefunction(inspect.unwrap(task.function))
 

@@ -9,6 +9,9 @@ public interface Handle<T> {
      */
     T get();
 
-    /** Lets the run succeed while this call is in flight or its outcome is unknown, or without this step. */
+    /**
+     * Lets the run succeed while this call is in flight or its outcome is unknown, without this step or branch, and
+     * although the work has failed. A branch still ends when the task function returns.
+     */
     Handle<T> detach();
 }

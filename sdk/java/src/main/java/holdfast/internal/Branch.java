@@ -1,6 +1,5 @@
 package holdfast.internal;
 
-import holdfast.Handle;
 import java.util.Collection;
 import java.util.List;
 import java.util.concurrent.Callable;
@@ -44,10 +43,5 @@ final class Branch<T> extends Pending<T> {
             throw Failures.rethrow(error);
         }
         return value;
-    }
-
-    @Override
-    public Handle<T> detach() {
-        throw Failures.invalidUse("a branch cannot outlive the task function; detach its call, or use ctx.spawn");
     }
 }

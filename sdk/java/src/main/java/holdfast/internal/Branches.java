@@ -10,6 +10,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import java.util.stream.Stream;
 
 /** Lets the branches of a run take turns in a fixed order. Every method but execute needs the run's lock. */
 final class Branches {
@@ -85,6 +86,7 @@ final class Branches {
     /** Waits until all or any of the items have finished. */
     void await(Branch<?> branch, Collection<? extends Pending<?>> items, boolean all) {
         Set<Pending<?>> open = new LinkedHashSet<>();
+        items.forEach(item -> item.used = true);
         for (Pending<?> item : items) {
             if (item.done && !all) {
                 return;
@@ -187,14 +189,19 @@ final class Branches {
         return new Stopped();
     }
 
+    List<Branch<?>> failedOrLive() {
+        return Stream.concat(failed.stream(), live.stream().filter(branch -> !branch.done))
+                .toList();
+    }
+
     /** Logs the branches whose result the function never asked for. */
     void reportUnawaited() {
         for (Branch<?> branch : failed) {
-            if (!branch.observed) {
+            if (!branch.observed && !branch.detached) {
                 Logs.warn("task " + run.taskId() + ": a branch was not awaited and failed", branch.error);
             }
         }
-        if (live.stream().anyMatch(branch -> branch.owner != null && !branch.stopped)) {
+        if (live.stream().anyMatch(branch -> branch.owner != null && !branch.stopped && !branch.detached)) {
             Logs.warn("task " + run.taskId() + ": a branch had not finished when the task returned", null);
         }
     }

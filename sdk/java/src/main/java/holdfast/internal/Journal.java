@@ -19,6 +19,7 @@ import java.util.stream.Collectors;
 final class Journal {
     static final String PATCH = "$patch:";
     static final int MAX_BATCH_BYTES = 500_000; // leaves room for encryption under the default of max_body_bytes
+    private static final int FORMAT = 3;
     private static final int SMALL_ITEM_BYTES = 200;
     private static final Map<String, Integer> MAX_ITEMS =
             Map.of("events", 100, "publish", 100, "intents", 1000, "undos", 1000, "journal", 2000);
@@ -42,7 +43,7 @@ final class Journal {
     private ArrayNode written = JsonNodeFactory.instance.arrayNode(); // since `revision`
     private long revision;
     private int loaded;
-    private boolean empty = true;
+    private int format; // of the first entry, or 0 if there is none
 
     Journal(JsonNode context) {
         revision = context.get("revision").asLong();
@@ -53,7 +54,7 @@ final class Journal {
             boolean earlier = !runId.equals(context.get("run_id"));
             for (JsonNode entry : rows.get(i).path("entries")) {
                 entries.add((ObjectNode) entry);
-                empty = false;
+                format = format == 0 ? entry.path("format").asInt(1) : format;
                 if (earlier && is(entry, "start") && name(entry).startsWith(Publishing.NAME)) {
                     published.merge(entry.path("value").asText(), 1, Integer::sum);
                 }
@@ -123,6 +124,11 @@ final class Journal {
         }
     }
 
+    /** False if a release before 0.11.0 began the run. */
+    boolean checksUnusedWork() {
+        return format == 0 || format >= FORMAT;
+    }
+
     boolean isReplaying() {
         return !results.isEmpty() || !starts.isEmpty();
     }
@@ -149,7 +155,9 @@ final class Journal {
                     || entries.size() > ours && !unsaved.isEmpty()) {
                 return false;
             }
-            empty &= entries.isEmpty();
+            if (format == 0 && !entries.isEmpty()) {
+                format = entries.getFirst().path("format").asInt(1);
+            }
             load(entries.subList(ours, entries.size()));
         }
         revision = context.get("revision").asLong();
@@ -188,9 +196,9 @@ final class Journal {
             batch.set("checkpoint", batch.get("checkpoint").get(0)); // the only field that is not a list
         }
         if (batch.get("journal") instanceof ArrayNode entries) {
-            if (empty) {
-                ((ObjectNode) entries.get(0)).put("format", 2);
-                empty = false;
+            if (format == 0) {
+                format = FORMAT;
+                ((ObjectNode) entries.get(0)).put("format", format);
             }
             written.addAll(entries);
         }

@@ -24,6 +24,7 @@ abstract class Pending<T> implements Handle<T> {
     final Branch<?> owner; // the branch that started it; null for the task function
     final List<Branch<?>> waiters = new ArrayList<>(1);
     boolean done;
+    boolean used; // something has waited for it or raced it
     boolean observed; // the function has received the result
     boolean detached;
     Order order = Order.FIRST;

@@ -45,6 +45,7 @@ final class Replay {
 
     private final Run run;
     private final Journal journal;
+    private final UnusedWork unusedWork;
     private final boolean failedBefore;
     private final JsonNode earlier;
     private final Map<String, Integer> repeats = new HashMap<>();
@@ -66,6 +67,7 @@ final class Replay {
         this.run = run;
         journal = run.journal;
         undos = new Undos(run);
+        unusedWork = new UnusedWork(run);
         failedBefore = Json.items(context.path("journal"))
                 .flatMap(row -> Json.items(row.path("entries")))
                 .anyMatch(entry -> entry.path("type").asText().equals("reset"));
@@ -526,6 +528,7 @@ final class Replay {
         } else {
             if (run.mode != Run.Mode.CHECK) {
                 run.branches.reportUnawaited();
+                unusedWork.noteBranches(run.branches.failedOrLive());
                 keepUnusedSteps();
             }
             end(
@@ -663,6 +666,34 @@ final class Replay {
         journal.unsaved.clear();
         end(Json.object("decision", "fail", "failure", divergence, "retry", true, "consume", List.of()));
         return new Stopped();
+    }
+
+    /** Makes the run wait for other code, as a divergence does, if work that it never used has failed. */
+    boolean refuseUnusedWork() {
+        divergence = journal.checksUnusedWork() ? unusedWork.firstProblem() : null;
+        if (divergence != null) {
+            journal.unsaved.clear();
+            ending = Json.object("decision", "fail", "failure", divergence, "retry", true, "consume", List.of());
+        }
+        return divergence != null;
+    }
+
+    boolean isNotice(Action<?> action) {
+        if (action.intent == null) {
+            return false;
+        }
+        var tool = run.registry.tools.get(action.intent.path("tool").asText());
+        return tool != null && Boolean.TRUE.equals(tool.options.get("notice"))
+                || hasOperation(action.name)
+                        && operations.get(action.name).path("notice").asBoolean();
+    }
+
+    /** Describes the failure of a step, call or child, even if the function has not been given it. May be null. */
+    String failureOf(Action<?> action) {
+        if (action.intent != null && isSettled(action.name)) {
+            return callResult(action.name).path("error").textValue();
+        }
+        return action.failure == null || action.signal != null ? null : Failures.summary(action.failure);
     }
 
     void reportUnawaited() {

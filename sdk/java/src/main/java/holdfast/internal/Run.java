@@ -528,7 +528,9 @@ public final class Run {
             List<Action<?>> blocking = unsettled.stream()
                     .filter(call -> !call.detached || !replay.wasSent(call))
                     .toList();
-            if (blocking.isEmpty()) {
+            if (blocking.isEmpty() && replay.refuseUnusedWork()) {
+                decide(replay.ending);
+            } else if (blocking.isEmpty()) {
                 commit(ending.set(
                         "detach",
                         Json.node(unsettled.stream().map(replay::operationId).toList())));

@@ -202,6 +202,7 @@ final class TaskContext implements Context {
             throw new IllegalArgumentException("a race needs at least one handle");
         }
         Pending<?> winner = run.asBranch(branch -> {
+            items.forEach(item -> item.used = true);
             String name = "$race:" + ++run.races;
             List<Pending<?>> contenders = contenders(branch, name, items);
             Pending<?> first =

@@ -686,8 +686,9 @@ public final class TestRun<O> {
                 return true;
             }
         }
+        String byDefault = next.at("/failure/code").asText().equals("unused_work") ? "wait" : null;
         if (next.at("/failure/reason").asText().equals("replay_diverged")
-                && "wait".equals(task.options().get("on_diverged"))) {
+                && "wait".equals(task.options().getOrDefault("on_diverged", byDefault))) {
             runner.options.refuse(
                     "task",
                     task.name(),
