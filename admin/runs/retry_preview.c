@@ -146,6 +146,10 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
             true, "is reused if made again with this name and request; it does not hold new calls"};
     if (span_eq_text(state, "unsettled"))
         return (struct fate){false, "has no known outcome, so its effect may happen twice"};
+    // The journal of an SDK does not say which calls have lost.
+    bool may_have_lost = action->kept && !fresh;
+    if (span_eq_text(state, "unsent") && may_have_lost)
+        return (struct fate){false, "was never sent, and stays so if it has lost a race"};
     if (span_eq_text(state, "unsent"))
         return (struct fate){false, "was never sent"};
     if (span_eq_text(state, "stale"))
@@ -156,6 +160,8 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
         return (struct fate){false, "is being undone"};
     if (span_eq_text(state, "undo_failed"))
         return (struct fate){false, "is not undone; its undo waits for an operator"};
+    if (may_have_lost && !is_child)
+        return (struct fate){false, "failed, and stays so if it has lost a race"};
     return (struct fate){
         false, is_child && !fresh ? "failed; it is retried and keeps its own effects" : "failed"};
 }

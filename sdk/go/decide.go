@@ -53,6 +53,7 @@ func (r *run) advance() bool {
 }
 
 func (r *run) register() {
+	r.keepFailuresOfLosers()
 	for _, call := range inOrder(r.unregistered) {
 		r.journal.add(work{intent: call.intent})
 	}
@@ -313,9 +314,17 @@ func (r *run) fail(v verdict) {
 		!slices.ContainsFunc(r.actions[c.position:], func(n *node) bool { return n.intent != nil || n.kind == "step" }) {
 		cut = c.position
 	}
+	// The failure of a race's loser stands if a later action has succeeded.
+	wentOn := 0
+	for i, action := range r.actions[:cut] {
+		if action.done && action.err == nil {
+			wentOn = i
+		}
+	}
 	reset := &wire.Entry{Type: "reset", Names: []string{}}
 	for i, action := range r.actions {
-		if i >= cut || action.err != nil && action.position >= cut {
+		stands := i < wentOn && action != v.cause && action.unwantedCall(true)
+		if i >= cut || action.err != nil && action.position >= cut && !stands {
 			reset.Names = append(reset.Names, action.name)
 		}
 	}

@@ -18,6 +18,9 @@ var errorKinds = map[string]error{
 func (r *run) track(call *node) {
 	operation, known := r.operations[call.name]
 	if !known {
+		if !call.recorded && !r.journal.replaying() { // it follows the cut, so it is tried again
+			delete(r.earlierFailures, call.name)
+		}
 		if !r.journal.failed[call.name] {
 			r.unregistered[call.name] = call
 		}
@@ -26,6 +29,33 @@ func (r *run) track(call *node) {
 	delete(r.unregistered, call.name)
 	if operation.Settled() {
 		r.arrived(call, max(operation.SettledAt.UnixMicro(), 0), wire.Entry{Error: operationError(operation)})
+	}
+}
+
+func lastFailures(earlier []wire.News) map[string]wire.Operation {
+	failures := map[string]wire.Operation{}
+	for _, run := range earlier {
+		for _, operation := range run.Operations {
+			if operation.Settled() && operation.Status != "succeeded" {
+				failures[operation.StepID] = operation
+			} else {
+				delete(failures, operation.StepID)
+			}
+		}
+	}
+	return failures
+}
+
+// keepFailuresOfLosers gives each call that has lost a race its failure of an earlier run, because later work may replace it.
+func (r *run) keepFailuresOfLosers() {
+	if len(r.earlierFailures) == 0 {
+		return
+	}
+	for _, call := range inOrder(r.unregistered) {
+		if failure, found := r.earlierFailures[call.name]; found && call.unwantedCall(true) {
+			r.operations[call.name], call.withdrawn = failure, true
+			r.track(call)
+		}
 	}
 }
 
@@ -115,7 +145,8 @@ func (r *run) adopt(action *node) {
 	decision.Consume = []string{}
 	size := 0
 	for _, call := range inOrder(r.unregistered) {
-		if !call.recorded {
+		_, mayLose := r.earlierFailures[call.name] // a race that is yet to be replayed
+		if !call.recorded || mayLose && call != action {
 			continue
 		}
 		size += len(jsonvalue.Must(call.intent))
@@ -157,6 +188,7 @@ func (r *run) awaitsUnseenSignal() bool {
 
 // completeOne records and gives the earliest new result. It returns false if there is none.
 func (r *run) completeOne() bool {
+	r.keepFailuresOfLosers()
 	for len(r.finished) > 0 && r.finished[0].action.done {
 		r.finished = r.finished[1:]
 	}

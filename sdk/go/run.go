@@ -57,16 +57,18 @@ type run struct {
 	unregistered map[string]*node // those whose intent is needed
 	waits        []*node          // sleeps and signal waits, oldest first
 	steps        steps
-	undoable     []*node // steps with an undo
-	lastEffect   string  // the name of the latest call, child or undo of a step
-	stepsSince   int     // since lastEffect
-	rollbacks    []*node
-	cancelled    []*node
-	unanswered   bool // the function has received a failure, and started no step since
-	listener     listener
-	refused      []*node       // futures that failed before they started
-	unfollowed   []*wire.Entry // unsaved patch entries that lack next
-	firstNew     int           // the index of the first start that was not in the journal, or -1
+	// The last operation of each call of earlier runs, if it has failed or was cancelled.
+	earlierFailures map[string]wire.Operation
+	undoable        []*node // steps with an undo
+	lastEffect      string  // the name of the latest call, child or undo of a step
+	stepsSince      int     // since lastEffect
+	rollbacks       []*node
+	cancelled       []*node
+	unanswered      bool // the function has received a failure, and started no step since
+	listener        listener
+	refused         []*node       // futures that failed before they started
+	unfollowed      []*wire.Entry // unsaved patch entries that lack next
+	firstNew        int           // the index of the first start that was not in the journal, or -1
 
 	// Results.
 	operations map[string]wire.Operation
@@ -134,6 +136,7 @@ func newRun(app *App, task *taskHandler, start *wire.Context) *run {
 		r.failedBefore = r.failedBefore || ended
 	}
 	r.kafkaRecord, r.entity = start.Record, start.Entity
+	r.earlierFailures = lastFailures(start.Earlier)
 	input := start.Input
 	r.root = &branch{source: task.source, fn: func() (err error) {
 		r.output, err = task.execute(r.ctx, r, jsonvalue.Ordered(input))

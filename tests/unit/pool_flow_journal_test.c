@@ -337,6 +337,29 @@ static void a_race_that_failed_is_run_again_with_a_new_timeout(void **state)
     expect("/output", "'quote'");
 }
 
+static void falling_back(struct hf *f)
+{
+    if (hf_need(f, hf_first(f, "race", call(f, "card"), hf_signal(f, "slow", "due", HF_FOREVER),
+                            NULL)) &&
+        hf_need(f, call(f, "ship")))
+        hf_succeed(f, f->input);
+}
+
+static void a_retry_does_not_send_a_loser_that_failed_after_the_run(void **state)
+{
+    (void)state;
+    step(falling_back, "");
+    assert_string_equal(pod.sent, "card ");
+    (void)snprintf(pod.operations, sizeof pod.operations, SETTLED("card", "dispatching", NOON));
+    pod.refused = "ship";
+    run(falling_back, DUE, "ship ");
+    expect("/failure/step", "'ship'");
+    retry("'ship'");
+    run(falling_back, "'earlier':[{'operations':[" SETTLED("card", "failed_final", NOON) "]}]",
+        "ship ");
+    expect("/decision", "'succeed'");
+}
+
 static void stoppable(struct hf *f)
 {
     struct hf_action *stop = hf_signal(f, "stop", "due", HF_FOREVER);
@@ -436,6 +459,7 @@ int main(void)
         cmocka_unit_test_setup(a_failure_with_a_response_stands_and_changed_messages_are_published,
                                new_task),
         cmocka_unit_test_setup(a_race_that_failed_is_run_again_with_a_new_timeout, new_task),
+        cmocka_unit_test_setup(a_retry_does_not_send_a_loser_that_failed_after_the_run, new_task),
         cmocka_unit_test_setup(a_signal_that_was_consumed_before_a_race_wins_it, new_task),
         cmocka_unit_test_setup(a_run_fails_only_after_all_its_messages, new_task),
         cmocka_unit_test(a_null_string_is_never_formatted),

@@ -287,21 +287,28 @@ func (t *task) due() bool {
 }
 
 func (t *task) context() *wire.Context {
+	var earlier []wire.News
+	for _, calls := range t.earlierCalls {
+		earlier = append(earlier, wire.News{Operations: operationsOf(calls)})
+	}
 	return &wire.Context{
 		TenantID: "default", TaskID: t.id, RunID: t.runID, Handler: t.handler, Epoch: 1, Revision: t.revision,
 		Failures: t.failures, MaxAttempts: t.maxAttempts, Now: t.runner.Now(), Input: t.input, Journal: t.journal, News: *t.news(),
-		Record: t.kafkaRecord, Entity: t.entity, Progress: t.savedProgress,
+		Record: t.kafkaRecord, Entity: t.entity, Progress: t.savedProgress, Earlier: earlier,
 	}
 }
 
 func (t *task) news() *wire.News {
 	t.stamp()
-	news := &wire.News{Signals: append([]wire.Signal{}, t.signals...), AsOf: t.runner.Now()}
-	for _, call := range slices.SortedStableFunc(slices.Values(t.calls), func(a, b *Call) int { return a.sequence - b.sequence }) {
-		news.Operations = append(news.Operations,
+	return &wire.News{Operations: operationsOf(t.calls), Signals: append([]wire.Signal{}, t.signals...), AsOf: t.runner.Now()}
+}
+
+func operationsOf(calls []*Call) (operations []wire.Operation) {
+	for _, call := range slices.SortedStableFunc(slices.Values(calls), func(a, b *Call) int { return a.sequence - b.sequence }) {
+		operations = append(operations,
 			wire.Operation{StepID: call.Name, Status: call.Status, Result: call.Result, SettledAt: call.settledAt})
 	}
-	return news
+	return operations
 }
 
 func (t *task) stamp() {

@@ -11,7 +11,7 @@ import { watchTaskFunctions } from "./run/determinism.js";
 import { encodeState, type EntityKey, keyText, readState } from "./run/entity.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { type EventKey, signalName } from "./run/event-waits.js";
-import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./worker/protocol.js";
+import type { Decision, Divergence, Intent, JournalRow, LedgerRow, Message, Signal, StepContext } from "./worker/protocol.js";
 import { message, type Published } from "./run/publish.js";
 import { type KafkaRecord, type WireRecord, wireRecord } from "./records.js";
 import { check, type History } from "./run/replay-check.js";
@@ -917,20 +917,27 @@ export class TestRun<Out = unknown> {
       ...(this.entity && { entity: this.entity }),
       ...(this.savedProgress.has(this.runId) && { progress: this.savedProgress.get(this.runId) }),
       ...(this.kafkaRecord && this.link === 1 ? { record: this.kafkaRecord } : {}),
+      ...(this.earlierCalls.length > 0 && {
+        earlier: this.earlierCalls.map((calls) => ({ operations: [...calls.values()].map((call) => this.ledgerRow(call)) })),
+      }),
       journal: this.journal,
       ...this.news(),
     });
   }
 
-  private news(): Pick<StepContext, "operations" | "signals"> & { as_of: string } {
-    this.stamp();
-    const operations = [...new Set([...this.settledAt.keys(), ...this.calls.values()])].map((call) => ({
+  private ledgerRow(call: Call): LedgerRow {
+    return {
       step_id: call.name,
       status: call.status,
       result: call.result ?? null,
       unsent: false,
       settled_at: this.settledAt.get(call) ?? null,
-    }));
+    };
+  }
+
+  private news(): Pick<StepContext, "operations" | "signals"> & { as_of: string } {
+    this.stamp();
+    const operations = [...new Set([...this.settledAt.keys(), ...this.calls.values()])].map((call) => this.ledgerRow(call));
     return structuredClone({ operations, signals: this.signals, as_of: this.runner.now.toISOString() });
   }
 

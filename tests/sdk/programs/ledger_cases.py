@@ -109,6 +109,31 @@ CASES = {
         Turn("approve wire", "refused: running"),
         Turn("signal go", "succeeded"),
     ],
+    **{
+        f"a retry replays the late failure of a losing {kind}": [
+            Turn("start plain", "running", "pay", [losing, BOOK, MAIL], {"pay": "lost"} | NO_MAIL),
+            Turn("signal late", "failed call_failed", "book mail!"),
+            Turn("resolve_failed pay", "failed call_failed"),
+            Turn("retry", "failed call_failed", "mail!", faults=NO_MAIL),
+            Turn("retry", "failed call_failed", "mail!"),
+            Turn("retry pay", "running", faults=FIXED),  # held, because the booking stands
+            Turn("approve pay", "succeeded", "pay mail"),
+        ]
+        for kind, losing in {"branch": race(PAY, wait("late")), "handle": start("pay", raced=True)}.items()
+    },
+    "a retry replays the failure of a losing child that was cancelled": [
+        Turn("start plain", "running", "", [race(child("a", wait(), PAY), wait("b")), BOOK, MAIL], NO_MAIL),
+        Turn("signal b", "failed call_failed", "book mail!"),
+        Turn("retry", "succeeded", "mail", faults=FIXED),
+    ],
+    "a retry does not ask again for the approval of a loser": [
+        Turn("start plain", "running", "", [start("wire", raced=True), BOOK, wait()]),
+        Turn("signal late", "running", "book"),
+        Turn("cancel", "cancelled"),
+        Turn("retry", "running"),
+        Turn("approve wire", "refused: running"),
+        Turn("signal go", "succeeded"),
+    ],
     "a losing handle is withdrawn when the function returns": [
         Turn("start plain", "running", "", [start("wire", raced=True)]),
         Turn("signal late", "succeeded"),

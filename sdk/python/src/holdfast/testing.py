@@ -893,12 +893,14 @@ class Run[Out]:
             state["record"] = self._kafka_record
         if self._entity is not None:
             state["entity"] = self._entity
+        if self._earlier_calls:
+            state["earlier"] = [{"operations": self._operations(calls)} for calls in self._earlier_calls]
         history: Object = json.loads(dumps(identity | state | {"input": self._input, "journal": self._journal}))
         return history | self._news()
 
-    def _news(self) -> Object:
-        self._stamp()
-        operations = [
+    @staticmethod
+    def _operations(calls: dict[str, Call]) -> list[Object]:
+        return [
             {
                 "step_id": call.name,
                 "status": call.status,
@@ -906,8 +908,12 @@ class Run[Out]:
                 "unsent": False,
                 "settled_at": call._settled and _timestamp(call._settled[0]),
             }
-            for call in sorted(self.calls.values(), key=lambda call: call._settled or (0, 0))
+            for call in sorted(calls.values(), key=lambda call: call._settled or (0, 0))
         ]
+
+    def _news(self) -> Object:
+        self._stamp()
+        operations = self._operations(self.calls)
         news = {"operations": operations, "signals": self._signals, "as_of": _timestamp(self._runner._now_ms)}
         return cast(Object, json.loads(dumps(news)))
 

@@ -156,6 +156,8 @@ export class Run {
   /** A result was withheld from a losing branch, which may be awaited again. */
   private withheld = false;
   private readonly unregistered = new Set<Action>();
+  /** The last operation of each call of earlier runs, if it has failed or was cancelled. */
+  private readonly earlierFailures = new Map<string, LedgerRow>();
   /** Unfinished sleeps and signal waits. */
   private readonly waits = new Set<Action>();
   /** The earliest is last. */
@@ -208,6 +210,10 @@ export class Run {
     );
     this.caughtUp = Boolean(context.failures) || !context.journal?.some((row) => row.run_id === context.run_id);
     this.failedBefore = context.journal?.some((row) => row.entries.some(({ type }) => type === "reset")) ?? false;
+    for (const operation of (context.earlier ?? []).flatMap((run) => run.operations ?? [])) {
+      if (["failed_final", "cancelled"].includes(operation.status)) this.earlierFailures.set(operation.step_id, operation);
+      else this.earlierFailures.delete(operation.step_id);
+    }
     queueMicrotask(() => void (this.execution = isolated(() => this.execute(body))));
   }
 
@@ -631,9 +637,12 @@ export class Run {
     const cause = this.causeOf(error);
     const isWork = (a: Action) => a.intent !== undefined || a.kind === "step";
     const cut = cause && !actions.slice(cause.position).some(isWork) ? cause.position : actions.length;
+    // The failure of a race's loser stands if a later action has succeeded.
+    const wentOn = actions.findLastIndex((a, i) => i < cut && a.done && !a.error);
+    const stands = (a: Action, i: number) => i < wentOn && a !== cause && this.isUnwantedCall(a, true);
     this.journal.add({
       type: "reset",
-      names: actions.filter((a, i) => i >= cut || (a.error && a.position >= cut)).map((a) => a.name),
+      names: actions.filter((a, i) => i >= cut || (a.error && a.position >= cut && !stands(a, i))).map((a) => a.name),
       count: this.journal.resets + 1,
     });
   }
@@ -718,6 +727,7 @@ export class Run {
   private track(action: Action): void {
     const operation = this.operations.get(action.name);
     const result = this.callResult(action.name);
+    if (!action.recorded && !this.journal.replaying) this.earlierFailures.delete(action.name); // it follows the cut, so it is tried again
     if (operation) this.unregistered.delete(action);
     else if (!this.journal.failed.has(action.name)) this.unregistered.add(action);
     if (result) this.finish(action, result, operation?.settled_at ? microseconds(operation.settled_at) : 0);
@@ -802,7 +812,9 @@ export class Run {
   protected adopt(action: Action): void {
     const intents: Intent[] = [];
     let bytes = 0;
-    for (const call of [...this.unregistered].filter(({ recorded }) => recorded).slice(0, MAX_WAITED_OPERATIONS)) {
+    // A call that has failed may yet lose a race.
+    const needed = (call: Action) => call.recorded && (call === action || !this.earlierFailures.has(call.name));
+    for (const call of [...this.unregistered].filter(needed).slice(0, MAX_WAITED_OPERATIONS)) {
       bytes += sizeOf(call.intent);
       if (intents.length && bytes > MAX_BATCH_BYTES) break;
       this.unregistered.delete(call);
@@ -847,6 +859,7 @@ export class Run {
   }
 
   protected completeOne(): boolean {
+    this.keepFailuresOfLosers();
     if (!this.sorted) this.finished.sort((a, b) => compare(b.order, a.order));
     this.sorted = true;
     while (this.finished.at(-1)?.action.done) this.finished.pop();
@@ -980,7 +993,19 @@ export class Run {
     return false;
   }
 
+  /** In a retry, a call that has lost a race keeps its earlier failure, because later work may replace it. */
+  private keepFailuresOfLosers(): void {
+    for (const action of this.earlierFailures.size ? this.unregistered : []) {
+      const failure = this.earlierFailures.get(action.name);
+      if (!failure || !this.isUnwantedCall(action, true)) continue;
+      this.operations.set(action.name, failure);
+      action.withdrawn = true;
+      this.track(action);
+    }
+  }
+
   private register(): void {
+    this.keepFailuresOfLosers();
     for (const action of this.unregistered) this.journal.unsaved.push({ intents: [action.intent!] });
     this.unregistered.clear();
   }
@@ -1133,9 +1158,12 @@ export class Run {
   }
 
   /** True for a call or child that a losing branch started, unless it is detached or other code awaits it. */
-  private isUnwantedCall(action: Action): boolean {
-    // The function may await a losing handle again, until it returns or rolls back.
-    const leaving = this.ending ? this.ending.decision !== "fail" : this.rollbacks.at(-1)?.done === false;
+  /** The function may await a losing handle again, until it returns or rolls back. */
+  private isLeaving(): boolean {
+    return this.ending ? this.ending.decision !== "fail" : this.rollbacks.at(-1)?.done === false;
+  }
+
+  private isUnwantedCall(action: Action, leaving = this.isLeaving()): boolean {
     const lost = isLost(action.owner) || (leaving && (action.abandoned || action.waiters.size > 0));
     return action.intent !== undefined && !action.detached && (action.givenUp || (lost && !this.isAwaited(action)));
   }

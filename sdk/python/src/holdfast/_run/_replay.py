@@ -62,6 +62,12 @@ _MAX_PAUSE_MS = 3_600_000
 _GRACE_TURNS = 20  # of the event loop, in which a step that has finished unnoticed can still beat a timer
 
 
+def _last_failures(earlier: list[Object]) -> dict[str, Object]:
+    """Return the last operation of each call of earlier runs, if it has failed or was cancelled."""
+    last = {operation["step_id"]: operation for run in earlier for operation in run.get("operations", ())}
+    return {name: operation for name, operation in last.items() if operation["status"] in ("failed_final", "cancelled")}
+
+
 def _microseconds(text: str) -> int:
     return round(datetime.fromisoformat(text).timestamp() * 1_000_000)
 
@@ -152,6 +158,7 @@ class Run:
         self._events = EventWaits(self.journal)
         self._names: Counter[str] = Counter()
         self._operations: dict[str, Object] = {}
+        self._earlier_failures = _last_failures(context.get("earlier") or [])
         self._signals: list[Object] = []
         self._more: set[str] = set()  # names of which the pod has signals beyond the list
         self._consumed: set[str] = set()
@@ -622,7 +629,11 @@ class Run:
         cause = self.cause_of(error)
         responded = cause and any(a.intent or a.kind == "step" for a in actions[cause.position :])
         cut = cause.position if cause and not responded else len(actions)
+        # The failure of a race's loser stands if a later action has succeeded.
+        went_on = max((i for i, a in enumerate(actions[:cut]) if a.done and not a.error), default=0)
+        losers = {a.name for a in actions[:went_on] if a is not cause and a.unwanted_call(leaving=True)}
         names = [a.name for i, a in enumerate(actions) if i >= cut or (a.error and a.position >= cut)]
+        names = [name for name in names if name not in losers]
         self.journal.add(journal={"type": "reset", "names": names, "count": self.journal.resets + 1})
 
     def diverge(self, entry: Object, problem: str = "was not reached", **more: object) -> None:
@@ -708,6 +719,8 @@ class Run:
     def _track(self, action: Action) -> None:
         operation = self._operations.get(action.name)
         if operation is None:
+            if not (action.recorded or self.journal.replaying):  # it follows the cut, so it is tried again
+                self._earlier_failures.pop(action.name, None)
             if action.name not in self.journal.failed:
                 self._unregistered[action.name] = action
             return
@@ -788,6 +801,9 @@ class Run:
     def _adopt(self, action: Action) -> None:
         """In a retry, let the database adopt or repeat the earlier run's calls. Nothing new is committed."""
         recorded = [a for a in self._unregistered.values() if a.recorded]
+        recorded = [
+            a for a in recorded if a is action or a.name not in self._earlier_failures
+        ]  # it may yet lose a race
         intents: list[Object | None] = []
         size = 0
         for call in recorded[:_MAX_WAITED_OPERATIONS]:
@@ -828,7 +844,15 @@ class Run:
         unseen = self._more and self._more - {signal["name"] for signal in self._signals}
         return bool(unseen) and any(action.waiters and action.signal in unseen for action in self._waits.values())
 
+    def _keep_failures_of_losers(self) -> None:
+        """In a retry, a call that has lost a race keeps its earlier failure, because later work may replace it."""
+        for action in list(self._unregistered.values()) if self._earlier_failures else ():
+            if action.name in self._earlier_failures and action.unwanted_call(leaving=True):
+                self._operations[action.name], action.withdrawn = self._earlier_failures[action.name], True
+                self._track(action)
+
     def _complete_one(self) -> bool:
+        self._keep_failures_of_losers()
         while self._finished and self._finished[0][1].done:
             heapq.heappop(self._finished)
         first: tuple[Order, Action, Object | None] | None = None
@@ -902,6 +926,7 @@ class Run:
             self._work()
 
     def _register(self) -> None:
+        self._keep_failures_of_losers()
         for action in self._unregistered.values():
             self.journal.add(action.size, intents=action.intent)
         self._unregistered.clear()

@@ -50,6 +50,8 @@ final class Replay {
     private final JsonNode earlier;
     private final Map<String, Integer> repeats = new HashMap<>();
     private final Map<String, JsonNode> operations = new HashMap<>();
+    // The last operation of each call of earlier runs, if it has failed or was cancelled.
+    private final Map<String, JsonNode> earlierFailures = new HashMap<>();
     private final Map<String, Action<?>> unregistered = new LinkedHashMap<>();
     private final Set<String> consumed = new HashSet<>();
     private final Set<String> patched = new HashSet<>();
@@ -73,6 +75,14 @@ final class Replay {
                 .anyMatch(entry -> entry.path("type").asText().equals("reset"));
         masked = context.path("masked").asBoolean();
         earlier = run.mode == Run.Mode.CHECK ? context.path("earlier") : null;
+        Json.items(context.path("earlier"))
+                .flatMap(earlierRun -> Json.items(earlierRun.path("operations")))
+                .forEach(operation ->
+                        earlierFailures.put(operation.path("step_id").asText(), operation));
+        earlierFailures
+                .values()
+                .removeIf(operation -> !Set.of("failed_final", "cancelled")
+                        .contains(operation.path("status").asText()));
         // After its last recorded result, the function has already run until it was next idle, unless it failed there.
         caughtUp = context.path("failures").asInt() > 0
                 || Json.items(context.path("journal"))
@@ -178,6 +188,9 @@ final class Replay {
     private void track(Action<?> call) {
         JsonNode operation = operations.get(call.name);
         if (operation == null) {
+            if (!call.recorded && !journal.isReplaying()) { // it follows the cut, so it is tried again
+                earlierFailures.remove(call.name);
+            }
             if (!journal.failed.contains(call.name)) {
                 unregistered.put(call.name, call);
             }
@@ -194,8 +207,23 @@ final class Replay {
         finished.add(new Result(new Pending.Order(run.nowMs() * 1000, false, ++sequence), step, fields, null));
     }
 
+    /** In a retry, a call that has lost a race keeps its earlier failure, because later work may replace it. */
+    private void keepFailuresOfLosers() {
+        if (earlierFailures.isEmpty()) {
+            return;
+        }
+        for (Action<?> call : List.copyOf(unregistered.values())) {
+            if (earlierFailures.containsKey(call.name) && call.isUnwantedCall(true)) {
+                operations.put(call.name, earlierFailures.get(call.name));
+                call.withdrawn = true;
+                track(call);
+            }
+        }
+    }
+
     /** Queues the intents that the database lacks. */
     void register() {
+        keepFailuresOfLosers();
         unregistered.values().forEach(call -> journal.add("intents", call.intent));
         unregistered.clear();
     }
@@ -396,6 +424,7 @@ final class Replay {
         long size = 0;
         for (Action<?> call : unregistered.values().stream()
                 .filter(call -> call.recorded)
+                .filter(call -> call == action || !earlierFailures.containsKey(call.name)) // it may yet lose a race
                 .limit(Run.MAX_WAITED_OPERATIONS)
                 .toList()) {
             size += Json.bytes(call.intent).length;
@@ -435,6 +464,7 @@ final class Replay {
     }
 
     private boolean completeOne() {
+        keepFailuresOfLosers();
         while (!finished.isEmpty() && finished.peek().action.done) {
             finished.remove();
         }
@@ -485,6 +515,7 @@ final class Replay {
         action.signalRecord = entry.path("record");
         calls.remove(action.name);
         unregistered.remove(action.name);
+        action.outraced &= action.waiters.isEmpty();
         waits.remove(action.name);
         run.steps.queued.remove(action.name);
         if (entry.has("error")) {
@@ -604,8 +635,15 @@ final class Replay {
                         .skip(cause.position)
                         .anyMatch(action -> action.intent != null || action.kind.equals("step"));
         int cut = stands ? actions.size() : cause.position;
+        // The failure of a race's loser stands if a later action has succeeded.
+        int wentOn = actions.stream()
+                .filter(action -> action.index < cut && action.done && action.failure == null)
+                .mapToInt(action -> action.index)
+                .max()
+                .orElse(0);
         return actions.stream()
                 .filter(action -> action.index >= cut || action.failure != null && action.position >= cut)
+                .filter(action -> action.index >= wentOn || action == cause || !action.isUnwantedCall(true))
                 .map(action -> action.name)
                 .toList();
     }

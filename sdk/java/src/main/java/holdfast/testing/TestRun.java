@@ -456,6 +456,9 @@ public final class TestRun<O> {
         if (!savedProgress.isEmpty()) {
             context.set("progress", savedProgress);
         }
+        for (Map<String, Call> earlier : effects.earlierCalls) {
+            context.withArray("earlier").add(Json.object("operations", operationsOf(earlier)));
+        }
         context.setAll(identity());
         context.setAll(news());
         return context.deepCopy();
@@ -465,9 +468,8 @@ public final class TestRun<O> {
         return Json.object("tenant_id", "default", "task_id", taskId, "run_id", runId);
     }
 
-    private ObjectNode news() {
-        stamp();
-        List<ObjectNode> operations = calls.values().stream()
+    private static List<ObjectNode> operationsOf(Map<String, Call> calls) {
+        return calls.values().stream()
                 .sorted(Comparator.comparingLong(call -> call.settledSequence))
                 .map(call -> Json.object("step_id", call.name, "status", call.status, "result", call.result)
                         .put(
@@ -476,7 +478,11 @@ public final class TestRun<O> {
                                         ? null
                                         : Instant.ofEpochMilli(call.settledMs).toString()))
                 .toList();
-        return Json.object("operations", operations, "signals", signals)
+    }
+
+    private ObjectNode news() {
+        stamp();
+        return Json.object("operations", operationsOf(calls), "signals", signals)
                 .put("as_of", runner.now().toString());
     }
 
