@@ -26,4 +26,10 @@ struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struc
 // nothing, and the reply also has dry_run and the `times` that would fire.
 struct admin_reply admin_schedule_backfill(struct admin *a, const struct json_value *query);
 
+enum missed_action { MISSED_TIMES_LIST, MISSED_TIMES_FIRE, MISSED_TIMES_DISMISS };
+// Lists or fires the oldest 1,000 times that the schedule has missed and keeps, and replies as a
+// backfill does, with the number of those `remaining`. Or dismisses all, and replies {dismissed}.
+struct admin_reply admin_schedule_missed(struct admin *a, struct span tenant, struct span name,
+                                         enum missed_action action);
+
 #endif

@@ -104,6 +104,7 @@ int command_schedule_set(struct invocation *inv);
 int command_schedule_list(struct invocation *inv);
 int command_schedule_run(struct invocation *inv);
 int command_schedule_backfill(struct invocation *inv);
+int command_schedule_missed(struct invocation *inv);
 int command_schedule_pause(struct invocation *inv);
 int command_schedule_resume(struct invocation *inv);
 int command_schedule_delete(struct invocation *inv);

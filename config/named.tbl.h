@@ -239,7 +239,8 @@ NAMED(handler, schedule_input, TEXT, "{}", 0, 0, "", SDK, "The input of each sch
 NAMED(handler, schedule_name, TEXT, "", 0, 0, "", SDK, "Required with schedule. Identifies the schedule in the installation, also when the handler is renamed")
 NAMED(handler, schedule_renamed_from, TEXT, "", 0, 0, "", SDK, "The former name of a renamed handler, whose schedule it takes over")
 NAMED(handler, schedule_tenant, TEXT, "default", 0, 0, "", SDK, "The tenant of the scheduled tasks")
-NAMED(handler, schedule_missed, CHOICE, "latest", 0, 0, "latest|all|skip", SDK, "Which of the times that an outage has missed still fire")
+NAMED(handler, schedule_missed, CHOICE, "keep", 0, 0, "keep|latest|all|skip", SDK,
+      "Which missed times fire. keep: the latest, and the others wait for holdfast schedule missed")
 NAMED(handler, schedule_overlap, CHOICE, "wait", 0, 0, "wait|allow|skip|queue", SDK, "What a firing does while the previous run is active. The default is wait, or allow with batch_size")
 NAMED(handler, schedule_expire_ms, INT, "0", 0, 604800000, "ms", SDK, "A firing that has not started this long after it was due does not run. 0: no limit")
 NAMED(handler, schedule_jitter_ms, INT, "0", 0, 86400000, "ms", SDK, "Delay each firing by up to this long. Its ID and scheduled time do not change")

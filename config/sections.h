@@ -417,7 +417,7 @@ enum config_rollback_on {
 };
 enum config_large_output { LARGE_OUTPUT_KEEP, LARGE_OUTPUT_TRUNCATE };
 enum config_on_diverged { ON_DIVERGED_FAIL, ON_DIVERGED_WAIT };
-enum config_schedule_missed { MISSED_LATEST, MISSED_ALL, MISSED_SKIP };
+enum config_schedule_missed { MISSED_KEEP, MISSED_LATEST, MISSED_ALL, MISSED_SKIP };
 enum config_schedule_overlap { OVERLAP_WAIT, OVERLAP_ALLOW, OVERLAP_SKIP, OVERLAP_QUEUE };
 struct config_handler {
     const char *name;

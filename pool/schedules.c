@@ -8,7 +8,7 @@
 static struct json_node *describe(const struct config_handler *h, const struct seal *seal,
                                   struct json_builder *b, struct arena *arena)
 {
-    static const char *const missed[] = {"latest", "all", "skip"};
+    static const char *const missed[] = {"keep", "latest", "all", "skip"};
     static const char *const overlap[] = {"wait", "allow", "skip", "queue"};
     char *zone = arena_printf(arena, "%.100s", h->schedule_time_zone);
     text_make_utf8(zone);

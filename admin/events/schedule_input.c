@@ -5,6 +5,10 @@
 #include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"
 
+enum {
+    MAX_INPUT_BYTES = 64 << 20
+}; // of a backfill's firings, because the arena keeps their copies
+
 // False: *ret is the reason. It is the null span if `inputs` lacks the schedule.
 static bool open_input(struct admin *a, const struct seal *seal, const struct json_value *inputs,
                        struct span tenant, struct span name, struct span *ret)
@@ -101,9 +105,10 @@ struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struc
     return admin_audit_end(a, fire(a, query));
 }
 
-static struct admin_reply query_backfill(struct admin *a, const struct json_value *query)
+static struct admin_reply query_backfill(struct admin *a, const struct db_call *call,
+                                         const struct json_value *query)
 {
-    struct admin_reply reply = admin_query(a, &backfill_schedule, query);
+    struct admin_reply reply = admin_query(a, call, query);
     struct span refusal = value_text(reply.value, "detail");
     return reply.error != NULL || span_is_null(refusal)
                ? reply
@@ -128,12 +133,25 @@ static struct admin_reply preview_backfill(struct admin *a, const struct json_va
     return admin_reply(OUTCOME_OK, b, reply, SPAN_NULL);
 }
 
-static struct admin_reply backfill(struct admin *a, const struct json_value *query)
+// The plan for missed times also says how many it has left out.
+static struct admin_reply with_remaining(struct admin *a, struct admin_reply reply,
+                                         const struct json_value *plan)
 {
-    enum { MAX_INPUT_BYTES = 64 << 20 }; // of all firings, because the arena keeps their copies
+    const struct json_value *remaining = json_get(plan, "remaining");
+    return remaining == NULL
+               ? reply
+               : admin_value_reply(a, reply.outcome,
+                                   value_with(a->arena, reply.value, "remaining", remaining));
+}
+
+static struct admin_reply backfill(struct admin *a, const struct db_call *call,
+                                   const struct json_value *query)
+{
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
     struct admin_reply input = read_input(a, seal, query);
-    struct admin_reply plan = input.error != NULL ? input : query_backfill(a, query);
+    query = value_with_integer(a->arena, query, "limit",
+                               (int64_t)(MAX_INPUT_BYTES / (input.note.n + 1)));
+    struct admin_reply plan = input.error != NULL ? input : query_backfill(a, call, query);
     if (plan.error != NULL)
         return plan;
     const struct json_value *firings = json_get(plan.value, "firings");
@@ -141,7 +159,7 @@ static struct admin_reply backfill(struct admin *a, const struct json_value *que
         return admin_fail(a, OUTCOME_INVALID, "backfill the period in parts",
                           "the inputs exceed 64 MiB together");
     if (json_bool(json_get(query, "dry_run")))
-        return preview_backfill(a, firings);
+        return with_remaining(a, preview_backfill(a, firings), plan.value);
     int64_t created = 0;
     for (struct json_iter it = json_iter(firings); json_next(&it);) {
         struct uuid run;
@@ -151,7 +169,7 @@ static struct admin_reply backfill(struct admin *a, const struct json_value *que
         const struct json_value *one = value_with(a->arena, query, "at", json_get(it.value, "at"));
         one = value_with(a->arena, one, "run", json_get(it.value, "run"));
         struct admin_reply fired =
-            query_backfill(a, value_with_text(a->arena, one, "input", sealed));
+            query_backfill(a, call, value_with_text(a->arena, one, "input", sealed));
         if (fired.error != NULL)
             return fired;
         created += json_bool(json_get(fired.value, "created"));
@@ -159,7 +177,7 @@ static struct admin_reply backfill(struct admin *a, const struct json_value *que
     const struct json_value *counts = value_with_integer(a->arena, NULL, "created", created);
     counts =
         value_with_integer(a->arena, counts, "skipped", (int64_t)json_count(firings) - created);
-    return admin_value_reply(a, OUTCOME_OK, counts);
+    return with_remaining(a, admin_value_reply(a, OUTCOME_OK, counts), plan.value);
 }
 
 struct admin_reply admin_schedule_backfill(struct admin *a, const struct json_value *query)
@@ -169,8 +187,34 @@ struct admin_reply admin_schedule_backfill(struct admin *a, const struct json_va
     if (!admin_resolve_times(a, &query))
         return a->failure;
     if (json_bool(json_get(query, "dry_run")))
-        return backfill(a, query);
+        return backfill(a, &backfill_schedule, query);
     if (!admin_audit_begin(a, a->actor, "backfillSchedule", query))
         return a->failure;
-    return admin_audit_end(a, backfill(a, query));
+    return admin_audit_end(a, backfill(a, &backfill_schedule, query));
+}
+
+// Needs no input, so it also works without the key of an encrypted one.
+static struct admin_reply dismiss_missed(struct admin *a, const struct json_value *query)
+{
+    struct admin_reply reply =
+        admin_query(a, &decide_missed_times, value_with_true(a->arena, query, "dismiss"));
+    if (reply.error != NULL || json_get(reply.value, "dismissed") != NULL)
+        return reply;
+    return admin_fail(a, OUTCOME_MISSING, NULL, "tenant %s has no schedule \"%s\"",
+                      value_text(query, "tenant").p, value_text(query, "name").p);
+}
+
+struct admin_reply admin_schedule_missed(struct admin *a, struct span tenant, struct span name,
+                                         enum missed_action action)
+{
+    const struct json_value *query =
+        value_with_text(a->arena, value_with_text(a->arena, NULL, "name", name), "tenant",
+                        span_is_null(tenant) ? SPAN_LIT("default") : tenant);
+    if (action == MISSED_TIMES_LIST)
+        return backfill(a, &decide_missed_times, value_with_true(a->arena, query, "dry_run"));
+    bool fires = action == MISSED_TIMES_FIRE;
+    if (!admin_audit_begin(a, a->actor, fires ? "fireMissedTimes" : "dismissMissedTimes", query))
+        return a->failure;
+    return admin_audit_end(a, fires ? backfill(a, &decide_missed_times, query)
+                                    : dismiss_missed(a, query));
 }

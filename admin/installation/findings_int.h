@@ -85,6 +85,8 @@ const char *findings_schedule_name(const struct findings *all, const struct json
 const struct json_value *findings_failing_build(const struct findings *all,
                                                 const struct finding *failure);
 
+// Adds the times that schedules have missed and keep.
+void findings_of_missed_times(struct findings *all);
 // Adds the problems that pods have reported, and those of this process.
 void findings_of_pod_problems(struct findings *all);
 // Adds the records that the pods do not read from Kafka.

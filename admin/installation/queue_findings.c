@@ -236,6 +236,7 @@ void findings_of_queues(struct findings *all)
         if (!has_text(it.value, "kind", "keys"))
             add_backlog(all, it.value);
     add_schedules(all);
+    findings_of_missed_times(all);
     for (struct json_iter it = json_iter(json_get(all->status, "handlers")); json_next(&it);)
         if (value_integer(it.value, "key_backlog") > 0)
             add_key_backlog(all, it.value);

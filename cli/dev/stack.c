@@ -321,6 +321,13 @@ bool stack_make_logins(struct stack *stack, const char *role_prefix)
     return false;
 }
 
+void stack_note_restart(const struct stack *stack, const char *schema)
+{
+    struct text sql CLEANUP(text_free) = TEXT_EMPTY, ignored CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&sql, "update %s.schedules set restarted = true where held_until is null", schema);
+    (void)run_sql(stack, "holdfast", sql.p, &ignored); // the pods report a broken database
+}
+
 static int remove_one(const char *path, const struct stat *what, int kind, struct FTW *where)
 {
     (void)what;

@@ -26,6 +26,8 @@ struct stack {
 MUST_CHECK bool stack_start(struct stack *stack, const char *dir, const char *postgres_bin);
 // Login roles for pods, the person and the application, made after the migration made the groups.
 MUST_CHECK bool stack_make_logins(struct stack *stack, const char *role_prefix);
+// Makes each schedule drop, instead of keep, the times that it has missed while the pods were stopped.
+void stack_note_restart(const struct stack *stack, const char *schema);
 // "postgresql://USER@127.0.0.1:PORT/holdfast?password=SECRET"
 void stack_dsn(const struct stack *stack, const char *user, char *buf, size_t size);
 // DIR/NAME

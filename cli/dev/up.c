@@ -555,6 +555,7 @@ static void stop_all(struct up *up, const sigset_t *signals)
 
 static bool start_pods(struct up *up)
 {
+    stack_note_restart(&up->stack, up->cfg->postgres.schema);
     for (int i = 0; i < up->pod_n; i++)
         if (!start_pod(up, &up->pods[i], i + 1))
             return false;

@@ -386,6 +386,17 @@ static struct admin_reply run_schedule_now(struct api_call *c)
                               value_text(c->params, "name"), value_text(c->body, "request_id"));
 }
 
+static struct admin_reply decide_missed(struct api_call *c)
+{
+    struct admin_reply reply = admin_schedule_missed(
+        c->admin, value_text(c->params, "tenant"), value_text(c->params, "name"),
+        operation_starts_with(c, "fire") ? MISSED_TIMES_FIRE : MISSED_TIMES_DISMISS);
+    if (reply.error != NULL)
+        return reply;
+    return admin_value_reply(c->admin, OUTCOME_OK,
+                             value_with_text(c->arena, reply.value, "outcome", SPAN_LIT("ok")));
+}
+
 static struct admin_reply get_gate(struct api_call *c)
 {
     struct admin_reply reply = admin_gate_status(c->admin);
@@ -502,6 +513,8 @@ static const struct route {
     {"resumeSchedule", .run = control_schedule},
     {"deleteSchedule", .run = control_schedule},
     {"runSchedule", .run = run_schedule_now},
+    {"fireMissedTimes", .run = decide_missed},
+    {"dismissMissedTimes", .run = decide_missed},
     {"setSchedule", .run = set_schedule},
     {"listSchedules", .run = list_schedules},
     {"listLosses", .query = admin_losses},

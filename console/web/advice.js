@@ -4,6 +4,7 @@ import { withQuery } from "./api.js";
 import { operationUrl } from "./components.js";
 import { h } from "./dom.js";
 import { dateTime } from "./format.js";
+import { missedButtons } from "./missed-times.js";
 
 const SERVER_TIME = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d)(?:\.\d+)?\+00\b/g;
 
@@ -15,6 +16,7 @@ const pageButton = (/** @type {string} */ text, /** @type {string} */ href) => h
 const BUTTONS = {
   resume: ({ handler, tool, tenant = "" }) => pauseAction(handler ? "handler" : tool ? "tool" : "tenant", handler ?? tool ?? tenant, true),
   pause: ({ schedule = "", tenant }) => pauseAction("schedule", schedule, false, tenant),
+  decide_missed: ({ schedule = "", tenant }) => missedButtons(schedule, tenant),
   show_operation: ({ operation_id = "" }) => pageButton("Show the call", operationUrl({ operation_id })),
   show_operations: () => pageButton("Show the unknown operations", "#/operations"),
   show_approvals: () => pageButton("Review the requests", "#/approvals"),

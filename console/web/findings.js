@@ -34,6 +34,7 @@ function linkOf({ kind, handlers: [handler], tool, group }) {
     backlog: ["Show the queue", queues],
     piled_up: ["Show the open runs", runs({ status: "running", order: "oldest" })],
     schedule_overdue: ["Show the schedules", "#/schedules"],
+    schedule_missed: ["Show the schedules", "#/schedules"],
     key_backlog: ["Show the keys", queues],
     paused: ["Show the queue", queues],
     tool_held: ["Show the queue", queues],

@@ -354,6 +354,7 @@ type Schedule = {
   last_run_id: string | null;
   last_status: string | null;
   blocked_by: Record<"run_id" | "task_id" | "detail", string> | null;
+  missed_times: { count: number; first_at: string; last_at: string } | null;
   cron: string;
   declared: boolean;
   suspended: boolean;

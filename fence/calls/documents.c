@@ -42,6 +42,7 @@ const struct db_call query_schedule_inputs =
     DB_CALL("admin_schedule_inputs", params, columns, DB_READ);
 const struct db_call run_schedule = DB_CALL("admin_run_schedule", params, columns, 0);
 const struct db_call backfill_schedule = DB_CALL("admin_backfill_schedule", params, columns, 0);
+const struct db_call decide_missed_times = DB_CALL("admin_missed_times", params, columns, 0);
 const struct db_call record_intake = DB_CALL("intake_report", params, columns, 0);
 const struct db_call record_pod = DB_CALL("pod_report", params, columns, 0);
 const struct db_call query_intake = DB_CALL("intake_state", params, columns, DB_READ);

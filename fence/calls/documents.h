@@ -26,6 +26,7 @@ extern const struct db_call query_health, query_installation, record_replay;
 extern const struct db_call declare_sources;
 extern const struct db_call query_refused_statistics, relay_bookmark;
 extern const struct db_call query_schedule_inputs, run_schedule, backfill_schedule;
+extern const struct db_call decide_missed_times;
 
 // Calls one of them, and sets *ret to the parsed document in `arena`. Otherwise as fence_call().
 struct fence;

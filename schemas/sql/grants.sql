@@ -22,6 +22,7 @@ DECLARE
         "report_lingering_runs": "w", "admin_services": "wov", "admin_move_names": "o", "admin_release_service": "o",
         "replay_before_cancel": "wo",
         "build_report": "w", "give_back_run": "w", "give_back_call": "w", "admin_open_runs": "wo", "admin_histories": "wo",
+        "admin_missed_times": "o",
         "schedule_list": "wov",
         "workflow_problems": "wov",
         "schedule_control": "o",

@@ -211,7 +211,8 @@ type TaskOpts struct {
 	ScheduleRenamedFrom string `option:"schedule_renamed_from"`
 	// The tenant of the scheduled tasks. Default: default.
 	ScheduleTenant string `option:"schedule_tenant"`
-	// Which of the times that an outage has missed still fire. One of latest, all, skip. Default: latest.
+	// Which missed times fire. keep: the latest, and the others wait for holdfast schedule missed. One of keep,
+	// latest, all, skip. Default: keep.
 	ScheduleMissed string `option:"schedule_missed"`
 	// What a firing does while the previous run is active. The default is wait, or allow with batch_size. One of
 	// wait, allow, skip, queue.

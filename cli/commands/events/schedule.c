@@ -74,6 +74,11 @@ static void print_list(const struct admin_reply *r)
         if (field_integer(it.value, "skipped") > 0)
             printf("  firings skipped because of overlap: %lld\n",
                    (long long)field_integer(it.value, "skipped"));
+        const struct json_value *missed = json_get(it.value, "missed_times");
+        if (json_is(missed, JSON_OBJECT))
+            printf("  missed times to fire or dismiss: %lld, from %s to %s\n",
+                   (long long)field_integer(missed, "count"), field_text(missed, "first_at"),
+                   field_text(missed, "last_at"));
         if (field_integer(it.value, "missed_firings") > 0)
             printf("  firings missed and dropped: %lld\n",
                    (long long)field_integer(it.value, "missed_firings"));
@@ -195,6 +200,39 @@ int command_schedule_backfill(struct invocation *inv)
     if (invocation_flag(inv, "dry-run"))
         query = value_with_true(a.arena, query, "dry_run");
     return session_finish(inv, admin_schedule_backfill(&a, query), print_backfilled);
+}
+
+static void print_missed(const struct admin_reply *r)
+{
+    long long count = field_integer(r->value, "created");
+    long long remaining = field_integer(r->value, "remaining");
+    for (struct json_iter it = json_iter(json_get(r->value, "times")); json_next(&it);)
+        puts(json_text(it.value).p);
+    if (json_get(r->value, "dismissed") != NULL)
+        printf("dismissed %lld missed times\n", (long long)field_integer(r->value, "dismissed"));
+    else if (json_bool(json_get(r->value, "dry_run")))
+        printf("%lld missed times%s\n", count + remaining,
+               count > 0 ? "; add --fire or --dismiss" : "");
+    else if (remaining > 0)
+        printf("created %lld tasks; repeat the command for the other %lld\n", count, remaining);
+    else
+        printf("created %lld tasks\n", count);
+}
+
+int command_schedule_missed(struct invocation *inv)
+{
+    bool fire = invocation_flag(inv, "fire"), dismiss = invocation_flag(inv, "dismiss");
+    struct admin a CLEANUP(admin_close) = {0};
+    if (fire && dismiss)
+        return say_usage(inv, "give --fire or --dismiss, not both");
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    enum missed_action action = fire      ? MISSED_TIMES_FIRE
+                                : dismiss ? MISSED_TIMES_DISMISS
+                                          : MISSED_TIMES_LIST;
+    struct span name = span_of(invocation_argument(inv, 0));
+    return session_finish(inv, admin_schedule_missed(&a, tenant_of(inv), name, action),
+                          print_missed);
 }
 
 static int control(struct invocation *inv, const char *action,

@@ -3,6 +3,7 @@ import { getExact, path, post, withQuery } from "../api.js";
 import { badge, code, empty, json, link, small, table, taskUrl, time } from "../components.js";
 import { h } from "../dom.js";
 import { filterOf } from "../filters.js";
+import { missedButtons } from "../missed-times.js";
 import { postOnce } from "../once.js";
 
 /** @param {string} name @param {string} tenant @returns {import("../actions.js").Dialog} */
@@ -32,11 +33,12 @@ export async function schedulesPage(route) {
   const { items } = await getExact("/schedules", filterOf(route.query));
   const rows = table(items, {
     Schedule: ({ name, tenant_id }) => [name, tenant_id !== "default" && small(tenant_id)],
-    State: ({ paused, error, declared, suspended, blocked_by, tenant_id }) => [
+    State: ({ paused, error, declared, suspended, blocked_by, missed_times, tenant_id }) => [
       paused || suspended
         ? badge(paused ? "paused" : "suspended", "warn")
         : error || blocked_by ? badge(error ? "failing" : "blocked", "bad") : badge("active", "good"),
       blocked_by && small([link(taskUrl({ ...blocked_by, tenant_id }), "Waits for a run"), `: ${blocked_by.detail}`]),
+      missed_times && small([`Missed times: ${missed_times.count}, since `, time(missed_times.first_at)]),
       declared && small(suspended ? "No live pod declares it" : "Declared by its handler"),
       error !== null && small(error),
     ],
@@ -45,9 +47,10 @@ export async function schedulesPage(route) {
     "Last run": ({ last_run_id, last_status, tenant_id }) =>
       last_status ? link(withQuery("#/runs", { search: last_run_id, tenant: tenant_id }), badge(last_status)) : "–",
     "Next run": ({ paused, suspended, next_at }) => !paused && !suspended && time(next_at),
-    Actions: ({ name, tenant_id, paused, declared, suspended }) => h("div.buttons", {}, [
+    Actions: ({ name, tenant_id, paused, declared, suspended, missed_times }) => h("div.buttons", {}, [
       action("Run now", () => runDialog(name, tenant_id), { "aria-label": `Run now: schedule ${name}` }),
       pauseAction("schedule", name, paused, tenant_id),
+      missed_times && missedButtons(name, tenant_id),
       (!declared || suspended) && action("Delete", () => deleteDialog(name, tenant_id), { "aria-label": `Delete schedule ${name}` }),
     ]),
   });

@@ -68,7 +68,7 @@ func (c *Client) List(ctx context.Context, opts ...ListOpts) ([]RunInfo, error) 
 // ScheduleOpts are the options of a schedule. A zero field has holdfast's default.
 type ScheduleOpts struct {
 	TimeZone    string `json:"time_zone,omitempty"`
-	Missed      string `json:"missed,omitempty"`  // "latest", "all" or "skip"
+	Missed      string `json:"missed,omitempty"`  // "keep", "latest", "all" or "skip"
 	Overlap     string `json:"overlap,omitempty"` // "wait", "allow", "skip" or "queue"
 	Priority    int    `json:"priority,omitempty"`
 	MaxAttempts int    `json:"max_attempts,omitempty"`

@@ -94,7 +94,7 @@ export interface ApprovalFilter {
 
 export interface ScheduleOptions {
   timeZone?: string;
-  missed?: "latest" | "all" | "skip";
+  missed?: "keep" | "latest" | "all" | "skip";
   overlap?: "wait" | "allow" | "skip" | "queue";
   expireMs?: number;
   jitterMs?: number;

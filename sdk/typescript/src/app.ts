@@ -105,8 +105,8 @@ export interface TaskOptions<In> {
   scheduleRenamedFrom?: string;
   /** The tenant of the scheduled tasks. Default: default. */
   scheduleTenant?: string;
-  /** Which of the times that an outage has missed still fire. Default: latest. */
-  scheduleMissed?: "latest" | "all" | "skip";
+  /** Which missed times fire. keep: the latest, and the others wait for holdfast schedule missed. Default: keep. */
+  scheduleMissed?: "keep" | "latest" | "all" | "skip";
   /** What a firing does while the previous run is active. The default is wait, or allow with batch_size. */
   scheduleOverlap?: "wait" | "allow" | "skip" | "queue";
   /** A firing that has not started this long after it was due does not run. 0: no limit. */

@@ -127,10 +127,21 @@ def dead_service_of_a_schedule(site):
     sql(site, "UPDATE holdfast.schedules SET next_at = now()")
     yield
     site.cli("schedule", "pause", "invoices", "--reason", "test")
+    site.cli("schedule", "missed", "invoices", "--dismiss")
+
+
+def periods_behind_an_outage(site):
+    site.cli("schedule", "set", "fees", "--cron", "@yearly", "--handler", "onboard", "--input", '{"email": "a"}')
+    sql(site, "UPDATE holdfast.schedules SET next_at = next_at - interval '3 years' WHERE name = 'fees'")
+    yield
+    assert "2 missed times" in site.cli("schedule", "missed", "fees").stdout
+    assert site.call("fireMissedTimes", "fees") == {"outcome": "ok", "created": 2, "skipped": 0, "remaining": 0}
+    assert site.call("dismissMissedTimes", "fees") == {"outcome": "ok", "dismissed": 0}
+    await_count(site, 3, "agent_runs WHERE task_id ^@ 'schedule:fees:' AND status = 'succeeded'")
 
 
 def schedule_held_by_a_waiting_run(site):
-    site.cli("schedule", "set", "review", "--cron", "@every 1s", "--handler", "approve", "--overlap", "skip")
+    site.cli("schedule", "set", "review", "--cron=@every 1s", "--handler=approve", "--overlap=skip", "--missed=latest")
     await_count(site, 1, "agent_runs WHERE handler = 'approve' AND wait_signal IS NOT NULL")
     backdate(site, "agent_runs", "updated_at", "handler = 'approve'")
     yield
@@ -257,6 +268,7 @@ INCIDENTS = [
     (runs_behind_another_handler, "no_slot", "warning", r"thumbnail is behind; 3 runs.*slots \(2\) with transcode"),
     (calls_behind_their_limit, "backlog", "warning", r"ship is behind; 2 calls.*max_in_flight_total of 1"),
     (dead_service_of_a_schedule, "schedule_overdue", "error", r"invoices should have fired.*declares it"),
+    (periods_behind_an_outage, "schedule_missed", "warning", r"fees has not fired for 2 .*schedule_missed = latest"),
     (schedule_held_by_a_waiting_run, "schedule_overdue", "warning", r"review should have.*waits for signal approved"),
     (slow_provider, "slower", "warning", r"Tool quote is \d+ times slower"),
     (step_without_progress, "long_step", "warning", r"1 run of handler resize .* without progress"),
@@ -318,8 +330,8 @@ def test_healthy_work_causes_no_warning(site):
     submit(site, "approve", 20)
     submit(site, "resize", 20, not_before=(datetime.now(UTC) + timedelta(seconds=30)).isoformat())
     submit(site, "resize", 20, not_before=(datetime.now(UTC) + timedelta(days=1)).isoformat())
-    site.cli("schedule", "set", "sync", "--cron", "@every 2s", "--handler", "export", "--overlap", "skip")
-    site.cli("schedule", "set", "spread", "--cron", "@every 2s", "--handler", "resize", "--overlap", "skip",
+    site.cli("schedule", "set", "sync", "--cron=@every 2s", "--handler=export", "--overlap=skip", "--missed=latest")
+    site.cli("schedule", "set", "spread", "--cron=@every 2s", "--handler=resize", "--overlap=skip", "--missed=latest",
              "--jitter-ms", "3600000")  # fmt: skip
     site.await_run(export, "running")
     notes, began = {}, time.monotonic()

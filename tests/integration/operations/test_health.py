@@ -178,7 +178,7 @@ def test_schedules_and_followups_that_fail_are_named(site):
     site.full_pod(configure(site))
     await_metric(site, "holdfast_pod_ready 1")
     for name in "gone", "slow":
-        site.db.sql("SELECT @iface@.schedule_set('default', %s, '@yearly', 'plan')", name)
+        site.db.sql("SELECT @iface@.schedule_set('default', %s, '@yearly', 'plan', p_missed => 'latest')", name)
     site.db.sql("UPDATE @schema@.schedules SET skipped = 7, missed_firings = 2 WHERE name = 'slow'")
     site.db.sql("UPDATE @schema@.schedules SET time_zone = 'Gone/Zone', next_at = now() WHERE name = 'gone'")
     site.db.sql("ALTER TABLE @schema@.keyed_runs ADD CHECK (key <> 'bad' OR state = 'waiting')")

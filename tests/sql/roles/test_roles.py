@@ -118,7 +118,7 @@ WORKER |= {"admin_live", "admin_reply_rows"}
 OPERATOR |= {"admin_live", "admin_reply_rows"}
 OPERATOR |= {"admin_rollback", "admin_correct", "admin_retry_facts"}
 WORKER |= {"pod_report", "admin_record_action"}
-OPERATOR |= {"admin_record_action", "admin_run_schedule", "admin_backfill_schedule"}
+OPERATOR |= {"admin_record_action", "admin_run_schedule", "admin_backfill_schedule", "admin_missed_times"}
 TABLES += ["pod_reports", "pod_problems", "activity", "operator_actions"]
 
 WRITES = [

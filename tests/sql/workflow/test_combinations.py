@@ -50,7 +50,7 @@ def test_skipped_firings_are_counted_also_during_a_retry(db):
     assert db.call("schedule_list")[0].schedule["skipped"] == 2
     finish(db, run, "failed")
     db.retry(task=run.task_id)
-    miss_three(db, overlap="skip")
+    miss_three(db, missed="latest", overlap="skip")
     assert [again.task_id for again in claim(db)] == [run.task_id]
     assert db.call("schedule_list")[0].schedule["skipped"] == 3
 

@@ -192,6 +192,20 @@ def test_a_new_tenant_continues_the_schedule_after_the_rollout(db):
     assert db.one("SELECT array_agg(tenant_id) FROM @schema@.schedules WHERE next_at IS NULL") == ["acme"]
 
 
+@pytest.mark.parametrize("change", [{"tenant": "acme"}, {"name": "other"}, {"cron": "@monthly"}, {"cron": None}])
+def test_kept_times_outlast_a_deploy_and_its_rollback(db, change):
+    declared = {"cron": "@yearly", "missed": "keep"}
+    report(db, "a", **declared)
+    fall_behind(db, 3)
+    drain(db)
+    [kept] = listed(db, "missed_times")
+    assert kept["count"] == 2
+    report(db, "a", **declared | change)
+    assert all(times == kept for times in listed(db, "missed_times"))
+    report(db, "a", **declared)
+    assert listed(db, "missed_times") == [kept]
+
+
 def test_a_renamed_handler_continues_its_schedule(db):
     declare(db, "renamed")
     versions = [{}, {"slots": ["renamed"], "renamed_from": "plan"}, {"slots": ["renamed"], "name": "renamed"}]

@@ -92,6 +92,7 @@ BEGIN
                           WHERE o.undo_state = 'refused' AND o.status NOT IN ('failed_final', 'cancelled')),
         'last_pod_at', @schema@.last_pod_seen(), 'queues', @schema@.old_queues(),
         'schedules', @schema@.overdue_schedules(), 'trends', @schema@.recent_trends(),
+        'missed_times', @schema@.schedules_with_missed_times(),
         'expired_records', @schema@.recently_expired_records(),
         'pod_problems', @schema@.reported_problems(), 'overridden_queues', @schema@.overridden_queues(),
         'failed_undos', @schema@.failed_undos_by_tool(), 'failed_handlers', @schema@.failed_handlers(1000),

@@ -13,12 +13,7 @@ BEGIN
         DELETE FROM @schema@.agent_tasks k WHERE k.tenant_id = s.tenant_id AND k.task_id = v_task;
         RETURN false;
     END IF;
-    IF s.overlap IN ('skip', 'wait') THEN -- an active firing goes first
-        INSERT INTO @schema@.keyed_runs (run_id, tenant_id, key, max_running, state)
-        SELECT r.run_id, s.tenant_id, 'schedule:' || s.name, 1, 'admitted' FROM @schema@.agent_runs r
-        WHERE r.run_id = (SELECT @schema@.last_of_chain(@schema@.last_link(s.last_run_id))) AND r.status IN ('pending', 'running')
-        FOR NO KEY UPDATE ON CONFLICT DO NOTHING;
-    END IF;
+    PERFORM @schema@.enter_last_firing(s);
     PERFORM @schema@.create_runs(clock_timestamp(), ARRAY[p_run_id], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
         ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, ARRAY[p_input], ARRAY[jsonb_build_object('schedule', s.name)], NULL, NULL, NULL);
     PERFORM @schema@.queue_firing(s, p_run_id) WHERE s.overlap <> 'allow';
@@ -71,6 +66,7 @@ BEGIN
     ELSIF v_at < v_oldest THEN
         v_refusal := format('the deduplication window begins at %s; an earlier firing may have run and been forgotten', date_trunc('second', v_oldest));
     ELSIF p_query ? 'at' THEN
+        PERFORM @schema@.take_missed_time(s, v_at);
         document := jsonb_build_object('created', @schema@.backfill_firing(s, v_at, (p_query ->> 'run')::uuid, (p_query ->> 'input')::jsonb));
     ELSIF @schema@.cron_count(s.cron, s.time_zone, v_at, v_until) > v_most THEN
         v_refusal := format('the period has more than %s firings; backfill it in parts', v_most);

@@ -182,7 +182,7 @@ EXCEPTION WHEN data_exception OR integrity_constraint_violation OR cardinality_v
         o_done := o_done || r.o_done;
         o_runs := o_runs || r.o_runs;
     ELSIF p_kind = 'schedule' THEN
-        UPDATE @schema@.schedules s SET next_at = NULL, firing_id = DEFAULT, error = SQLERRM
+        UPDATE @schema@.schedules s SET next_at = NULL, stalled_at = s.next_at, firing_id = DEFAULT, error = SQLERRM
         WHERE s.firing_id = (SELECT x.firing_id FROM @schema@.schedules x WHERE x.firing_id = p_ids[1] FOR UPDATE SKIP LOCKED)
         RETURNING p_ids INTO o_done;
     ELSE

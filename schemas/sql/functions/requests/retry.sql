@@ -30,7 +30,7 @@
 -- operator's command passes those; for a record or a script, task_active still protects an open run.
 -- The new run has the old one's handler, input, priority, labels and limits; a deadline that has passed is dropped.
 -- Errors: 22023, 25001; 55P03; 40001 as in submit.
--- Locks: tasks; runs that may be replaced; requests by insert in key order; child_runs.
+-- Locks: the schedules of firings; tasks; runs that may be replaced; requests by insert in key order; child_runs.
 -- A run that has ended does not change and is not locked.
 -- Tables: as submit.
 CREATE OR REPLACE FUNCTION @iface@.retry(
@@ -79,6 +79,7 @@ BEGIN
 
     -- Lock.
     v_timeout := @schema@.shorten_lock_wait(p_task_wait_ms);
+    PERFORM @schema@.lock_schedules_of(p_tenant, v_tasks);
     v_locked := ARRAY(SELECT g.n FROM generate_series(1, v_n) AS g(n)
                       JOIN @schema@.agent_tasks k ON k.tenant_id = ANY (ARRAY[p_tenant[g.n]]) AND k.task_id = v_tasks[g.n]
                       ORDER BY k.tenant_id || '', k.task_id FOR NO KEY UPDATE OF k);
@@ -184,6 +185,9 @@ BEGIN
         PERFORM @schema@.pass_task(v_prev[n], p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
         PERFORM @schema@.queue_by_key(array_agg(u.run_id), array_agg(k.key), array_agg(k.max_running))
         FROM unnest(h.run_ids, h.prevs) AS u(run_id, prev) LEFT JOIN @schema@.keyed_runs k ON k.run_id = u.prev;
+        PERFORM @schema@.queue_retried_firings(array_agg(p_new_run_id[n]), array_agg(p_tenant[n]),
+                                               array_agg(v_tasks[n]))
+        FROM unnest(v_new) n WHERE v_prev[n] <> ALL (v_open); -- the retry of an open run takes its place
         PERFORM @schema@.resume_runs(t, array_agg(p_new_run_id[k.n]), array_agg((v_detail[k.n] ->> 'resumed_from')::uuid))
         FROM unnest(v_new) AS k(n) WHERE p_resume[k.n] HAVING count(*) > 0;
         PERFORM @schema@.delay_starts(h.run_ids);

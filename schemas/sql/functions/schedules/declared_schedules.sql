@@ -24,6 +24,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN jsonb_build_object('at', t, 'cron', s.cron, 'time_zone', s.time_zone, 'next_at', s.next_at, 'last_at', s.last_at,
                               'moved_at', s.moved_at, 'moved_to', s.moved_to, 'handler', s.handler, 'last_run_id', s.last_run_id,
+                              'kept_id', s.kept_id, 'kept_count', s.kept_count,
                               'paused', s.next_at IS NULL AND s.error IS NULL);
 END $$;
 
@@ -40,7 +41,8 @@ BEGIN
     SELECT r.detail INTO v_error
     FROM @iface@.schedule_set(d.tenant_id, d.name, p_spec ->> 'cron', p_spec ->> 'handler', p_spec -> 'input', p_spec ->> 'time_zone',
                               p_spec ->> 'missed', p_spec ->> 'overlap', p_by => 'handler.' || (p_spec ->> 'handler'),
-                              p_expire_ms => (p_spec ->> 'expire_ms')::integer, p_jitter_ms => (p_spec ->> 'jitter_ms')::integer) r;
+                              p_expire_ms => (p_spec ->> 'expire_ms')::integer,
+                              p_jitter_ms => (p_spec ->> 'jitter_ms')::integer, p_declared => true) r;
     IF v_error IS NOT NULL THEN
         RETURN v_error;
     END IF;
@@ -48,6 +50,10 @@ BEGIN
     -- A restart of the only pod with a new schedule looks like a removal.
     IF s.name IS NULL AND d.previous IS NOT NULL THEN
         s := jsonb_populate_record(s, d.previous);
+        -- An operator may have deleted the schedule, and with it the times.
+        UPDATE @schema@.schedules x SET kept_id = s.kept_id, kept_count = s.kept_count
+        WHERE x.tenant_id = d.tenant_id AND x.name = d.name
+          AND EXISTS (SELECT FROM @schema@.missed_times m WHERE m.kept_id = s.kept_id);
         IF (d.previous ->> 'at')::timestamptz <= t - interval '5 min' THEN
             s.next_at := NULL;
         END IF;

@@ -49,7 +49,7 @@ DECLARE
 BEGIN
     UPDATE @schema@.schedules x
     SET held_until = t + least(greatest(v_age / 10, '100 ms'), '10 s'), skipped_for = s.last_run_id,
-        firing_id = DEFAULT, error = NULL
+        firing_id = DEFAULT, error = NULL, restarted = false
     WHERE x.firing_id = s.firing_id;
 END $$;
 
@@ -88,7 +88,9 @@ BEGIN
         v_expires := v_due + s.expire_ms * interval '1 millisecond';
         v_late := s.missed = 'skip' AND greatest(v_at, s.moved_at) <= t - interval '1 minute';
         v_late := v_late OR (v_expires <= t) IS TRUE;
-        IF v_at > s.next_at THEN
+        IF v_at > s.next_at AND @schema@.keeps_missed(s) AND NOT s.restarted THEN
+            PERFORM @schema@.keep_times(s, s.next_at, v_at - interval '1 microsecond');
+        ELSIF v_at > s.next_at THEN
             s.missed_firings := s.missed_firings + @schema@.cron_count(s.cron, s.time_zone, s.next_at, v_at);
         END IF;
         v_failing_since := CASE WHEN NOT v_late THEN @schema@.replace_firing(s) END;
@@ -118,7 +120,7 @@ BEGIN
         SET next_at = v_next, firing_id = DEFAULT, error = NULL, held_until = NULL, last_at = s.last_at,
             last_run_id = s.last_run_id, skipped = s.skipped + v_overlaps::integer,
             skipped_for = CASE WHEN v_overlaps THEN s.last_run_id END,
-            missed_firings = s.missed_firings + v_late::integer
+            missed_firings = s.missed_firings + v_late::integer, restarted = false
         WHERE x.firing_id = s.firing_id;
         o_done := o_done || s.firing_id;
     END LOOP;
@@ -128,20 +130,24 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.schedule_json(s @schema@.schedules) RETURNS jsonb
 LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
     SELECT to_jsonb(s) - 'input' - 'firing_id' - 'declared_until' - 'moved_at' - 'moved_to' - 'skipped_for' - 'held_until'
+           - 'kept_id' - 'kept_count' - 'stalled_at' - 'restarted'
            || jsonb_build_object('paused', s.next_at IS NULL, 'blocked_by', @schema@.schedule_blocker(s),
+               'missed_times', @schema@.missed_summary(s),
                'declared', s.declared_until IS NOT NULL, 'suspended', coalesce(s.declared_until <= statement_timestamp(), false),
                'max_attempts', coalesce(s.max_attempts, @schema@.default_attempts(s.handler)),
                'last_status', (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = @schema@.current_run(s.last_run_id)))
 $$;
 
 -- schedule_set: creates or replaces a schedule. NULL options take their defaults.                     interface; operator
--- Without p_overlap, an existing schedule keeps its policy. A new one waits, unless its handler takes batches.
+-- Without p_missed or p_overlap, an existing schedule keeps that policy. A new one waits, unless its handler takes
+-- batches. p_declared: apply_declaration() calls, and itself moves the next firing of a schedule without an error.
 -- A schedule that an operator paused stays paused, and the next firing stays as it is unless the expression or zone changes.
 -- Outcomes: created, replaced, invalid (see detail).
 -- Errors: 25001. Locks: the schedule.
 CREATE OR REPLACE FUNCTION @iface@.schedule_set(p_tenant text, p_name text, p_cron text, p_handler text, p_input jsonb DEFAULT '{}',
     p_time_zone text DEFAULT NULL, p_missed text DEFAULT NULL, p_overlap text DEFAULT NULL, p_priority integer DEFAULT NULL,
-    p_max_attempts integer DEFAULT NULL, p_by text DEFAULT NULL, p_expire_ms integer DEFAULT NULL, p_jitter_ms integer DEFAULT NULL)
+    p_max_attempts integer DEFAULT NULL, p_by text DEFAULT NULL, p_expire_ms integer DEFAULT NULL,
+    p_jitter_ms integer DEFAULT NULL, p_declared boolean DEFAULT false)
 RETURNS TABLE (outcome text, detail text, schedule jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -151,13 +157,14 @@ AS $$
 DECLARE
     v_zone text := coalesce(p_time_zone, 'UTC');
     v_next timestamptz;
+    v_old  @schema@.schedules;
     v_overlap text := coalesce(p_overlap, (SELECT 'allow' FROM @schema@.flow_policies p
                                            WHERE p.handler = p_handler AND p.enabled AND p.batch_size > 0), 'wait');
 BEGIN
     PERFORM @schema@.read_committed('schedule_set');
     detail := coalesce(@schema@.submission_error(p_tenant, p_handler, p_input, p_priority, p_max_attempts), CASE
         WHEN (p_name ~ '^[A-Za-z0-9_.:-]{1,128}$') IS NOT TRUE THEN 'name must be 1 to 128 characters of A-Z a-z 0-9 _ . : -'
-        WHEN p_missed NOT IN ('latest', 'all', 'skip') THEN 'missed must be latest, all or skip'
+        WHEN p_missed NOT IN ('keep', 'latest', 'all', 'skip') THEN 'missed must be keep, latest, all or skip'
         WHEN p_overlap NOT IN ('wait', 'allow', 'skip', 'queue') THEN 'overlap must be wait, allow, skip or queue'
         WHEN p_expire_ms NOT BETWEEN 0 AND 604800000 THEN 'expire_ms must be from 0 to 604800000 (7 days)'
         WHEN p_jitter_ms NOT BETWEEN 0 AND 86400000 THEN 'jitter_ms must be from 0 to 86400000 (1 day)'
@@ -178,17 +185,23 @@ BEGIN
         RETURN QUERY SELECT 'invalid', coalesce(detail, 'cron: the expression matches no date'), NULL::jsonb;
         RETURN;
     END IF;
+    SELECT * INTO v_old FROM @schema@.schedules x WHERE x.tenant_id = p_tenant AND x.name = p_name;
+    IF v_old.next_at IS NULL
+       OR ((v_old.cron, v_old.time_zone) <> (p_cron, v_zone)
+           AND (p_declared IS NOT TRUE OR v_old.error IS NOT NULL)) THEN
+        PERFORM @schema@.keep_due_times(v_old, v_zone);
+    END IF;
     INSERT INTO @schema@.schedules AS s (tenant_id, name, cron, time_zone, handler, input, priority, max_attempts, missed, overlap,
                                          next_at, changed_by, expire_ms, jitter_ms)
     VALUES (p_tenant, p_name, p_cron, v_zone, p_handler, p_input, coalesce(p_priority, 0), p_max_attempts,
-            coalesce(p_missed, 'latest'), v_overlap, v_next, p_by, nullif(p_expire_ms, 0), nullif(p_jitter_ms, 0))
+            coalesce(p_missed, 'keep'), v_overlap, v_next, p_by, nullif(p_expire_ms, 0), nullif(p_jitter_ms, 0))
     ON CONFLICT (tenant_id, name) DO UPDATE
     SET cron = p_cron, time_zone = v_zone, handler = p_handler, input = p_input, priority = excluded.priority,
-        max_attempts = excluded.max_attempts, missed = excluded.missed, overlap = coalesce(p_overlap, s.overlap),
-        changed_by = p_by, held_until = NULL,
+        max_attempts = excluded.max_attempts, missed = coalesce(p_missed, s.missed),
+        overlap = coalesce(p_overlap, s.overlap), changed_by = p_by, held_until = NULL,
         expire_ms = excluded.expire_ms, jitter_ms = excluded.jitter_ms,
         firing_id = excluded.firing_id, declared_until = NULL, moved_at = NULL, moved_to = NULL,
-        error = NULL,
+        error = NULL, stalled_at = NULL,
         next_at = CASE WHEN s.error IS NOT NULL AND s.next_at IS NULL THEN v_next
                        WHEN s.next_at IS NULL OR (s.cron, s.time_zone) = (p_cron, v_zone) THEN s.next_at ELSE v_next END
     RETURNING CASE WHEN s.xmax = 0 THEN 'created' ELSE 'replaced' END, @schema@.schedule_json(s) INTO outcome, schedule;
@@ -196,6 +209,7 @@ BEGIN
 END $$;
 
 -- schedule_control: p_action is pause, resume or delete. Times passed while paused do not fire.       interface; operator
+-- Times that were overdue at the pause are missed times.
 -- Outcomes: ok, missing, invalid (a live pod declares the schedule to be deleted).
 -- Errors: 22023, 25001, 54000. Locks: the schedule.
 CREATE OR REPLACE FUNCTION @iface@.schedule_control(p_tenant text, p_name text, p_action text, p_by text DEFAULT NULL)
@@ -205,21 +219,26 @@ SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
 AS $$
 #variable_conflict use_column
+DECLARE
+    v_old @schema@.schedules;
 BEGIN
     PERFORM @schema@.read_committed('schedule_control');
     PERFORM @schema@.check_texts('schedule_control', 'by', ARRAY[p_by]);
+    SELECT * INTO v_old FROM @schema@.schedules x WHERE x.tenant_id = p_tenant AND x.name = p_name FOR UPDATE;
     IF p_action = 'delete' THEN
         detail := @schema@.declared_refusal(p_tenant, p_name);
         IF detail IS NOT NULL THEN
             RETURN QUERY SELECT 'invalid', detail, NULL::jsonb;
             RETURN;
         END IF;
-        DELETE FROM @schema@.schedules s WHERE s.tenant_id = p_tenant AND s.name = p_name
-        RETURNING @schema@.schedule_json(s) INTO schedule;
+        schedule := CASE WHEN FOUND THEN @schema@.schedule_json(v_old) END;
+        DELETE FROM @schema@.missed_times m WHERE m.kept_id = v_old.kept_id;
+        DELETE FROM @schema@.schedules s WHERE s.tenant_id = p_tenant AND s.name = p_name;
     ELSIF p_action IN ('pause', 'resume') THEN
+        PERFORM @schema@.keep_due_times(v_old, 'UTC') WHERE p_action = 'pause' OR v_old.next_at IS NULL;
         UPDATE @schema@.schedules s
         SET next_at = CASE WHEN p_action = 'resume' THEN coalesce(s.next_at, @schema@.cron_resumed(s, clock_timestamp())) END,
-            firing_id = DEFAULT, changed_by = p_by, error = NULL
+            firing_id = DEFAULT, changed_by = p_by, error = NULL, stalled_at = NULL
         WHERE s.tenant_id = p_tenant AND s.name = p_name RETURNING @schema@.schedule_json(s) INTO schedule;
     ELSE
         RAISE EXCEPTION 'schedule_control: the action must be pause, resume or delete' USING ERRCODE = '22023';

@@ -85,7 +85,7 @@ class RunFilter(TypedDict, total=False):
 
 class ScheduleOptions(TypedDict, total=False):
     time_zone: str
-    missed: Literal["latest", "all", "skip"]
+    missed: Literal["keep", "latest", "all", "skip"]
     overlap: Literal["wait", "allow", "skip", "queue"]
     expire_ms: int
     jitter_ms: int

@@ -73,8 +73,8 @@ class TaskOptions(TypedDict, total=False):
     """The former name of a renamed handler, whose schedule it takes over."""
     schedule_tenant: str
     """The tenant of the scheduled tasks. Default: default."""
-    schedule_missed: Literal["latest", "all", "skip"]
-    """Which of the times that an outage has missed still fire. Default: latest."""
+    schedule_missed: Literal["keep", "latest", "all", "skip"]
+    """Which missed times fire. keep: the latest, and the others wait for holdfast schedule missed. Default: keep."""
     schedule_overlap: Literal["wait", "allow", "skip", "queue"]
     """What a firing does while the previous run is active. The default is wait, or allow with batch_size."""
     schedule_expire_ms: int

@@ -239,7 +239,10 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("schedule_tenant", value);
     }
 
-    /** Which of the times that an outage has missed still fire. One of latest, all, skip. Default: latest. */
+    /**
+     * Which missed times fire. keep: the latest, and the others wait for holdfast schedule missed. One of keep,
+     * latest, all, skip. Default: keep.
+     */
     public Task<I, O> scheduleMissed(String value) {
         return with("schedule_missed", value);
     }

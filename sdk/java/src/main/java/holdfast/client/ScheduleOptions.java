@@ -11,6 +11,7 @@ public final class ScheduleOptions extends Options<ScheduleOptions> {
 
     /** Which of the times that passed while no pod was running still start a task. */
     public enum Missed {
+        KEEP,
         LATEST,
         ALL,
         SKIP
