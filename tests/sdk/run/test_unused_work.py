@@ -171,6 +171,30 @@ def test_a_result_that_went_to_another_item_stops_the_run():
         run.result()
 
 
+def test_unchanged_code_keeps_the_order_of_results():
+    async def work(name, seconds):
+        await asyncio.sleep(seconds)
+        return name
+
+    async def task(ctx):
+        async def later():
+            await asyncio.to_thread(int)
+            return await ctx.step("work", work, "fast", 0)
+
+        slow, finished = ctx.step("work", work, "slow", 0.2), []
+
+        async def note(branch):
+            finished.append(await branch)
+
+        await ctx.all(note(slow), note(later()))
+        await ctx.call("report", "echo", order=finished)  # a replay with another order would diverge here
+        await ctx.sleep("1m")
+        return sorted(finished)
+
+    runner = Runner(app_of(task), tools={"echo": lambda op, order: order})
+    assert runner.start("task").result() == ["fast", "slow"]
+
+
 def test_changed_and_equal_arguments_are_matched_in_order():
     arguments, counter = [1, 2], itertools.count()
 

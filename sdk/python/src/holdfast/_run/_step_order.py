@@ -71,6 +71,7 @@ class StepOrder:
         self._run: Run = weakref.proxy(run)  # the run owns this object
         self._uses: Counter[str] = Counter()
         self._matched: dict[str, Action] = {}  # unfinished steps with a recorded result, by its `args`
+        self._reordered = False  # a step has taken a name out of turn
         self._misplaced: set[str] = set()  # the `args` of results that a step with other arguments has received
 
     def create(self, name: str, function: Callable[..., Any], args: tuple[Any, ...], kwargs: Object) -> Action:
@@ -82,7 +83,9 @@ class StepOrder:
         if self._uses[key] > 1:  # so that steps with equal arguments keep their order
             key = f"{key}#{self._uses[key]}"
         entry = run.journal.steps.get(key)
-        action = run.create("step", name if entry is None or entry["name"] in run.actions else entry["name"])
+        in_turn = entry is None or entry["name"] in run.actions or entry["name"] == run.next_name(name)
+        action = run.create("step", entry["name"] if entry and not in_turn else name)
+        self._reordered |= not in_turn
         action.arguments = key
         if entry and key in self._misplaced:
             run.diverge_here(
@@ -97,7 +100,7 @@ class StepOrder:
         if "args" not in entry:
             return
         run = self._run
-        if entry["args"] not in self._matched and entry["name"] not in run.actions:
+        if self._reordered and entry["args"] not in self._matched and entry["name"] not in run.actions:
             self._bring_forward(entry)
         owner, holder = self._matched.get(entry["args"]), run.actions.get(entry["name"])
         if owner and holder and owner is not holder and not (owner.done or holder.done):
