@@ -5,7 +5,6 @@ trace, checks that each entry was possible, and computes everything else.
 """
 
 import collections
-import re
 from dataclasses import dataclass
 
 from tests.sdk.programs.generate import NEVER_MS, SIGNALS
@@ -169,16 +168,18 @@ class Model:
 
 def check(case, log, outcome, events, *, virtual_time, crashes):
     """Compare an execution with the model. `outcome` is ["ok", OUTPUT], ["error", the failure's detail]
-    or, for a run that waits for a deploy, ["waits", the message].
+    or, for a run that waits for a deploy, ["waits", the message, or None if it is encrypted].
     """
-    if outcome[0] == "waits":
-        outcome = ["waits", re.search(r'"(\w+)" failed, and the task never used', outcome[1])[1]]
     reports = {line["report"]: line for line in log if "report" in line}
     model = Model(case["program"], "", {path: report["trace"] for path, report in reports.items()}, virtual_time)
     runs = list(model.runs())
-    assert outcome == model.result
+    if outcome[0] == model.result[0] == "waits":
+        assert outcome[1] is None or f'"{model.result[1]}" failed, and the task never used' in outcome[1]
+        assert not collections.Counter(events) - collections.Counter(model.events)  # no final event follows them
+    else:
+        assert outcome == model.result
+        assert sorted(events) == sorted(model.events)
     assert len(reports) == len(runs), "a child ran that the model does not start"
-    assert sorted(events) == sorted(model.events)
 
     sent = [signal for signals in case["rounds"] for signal in signals]
     left = {name: [n for other, n in sent if other == name][model.consumed[name] :] for name in SIGNALS}

@@ -116,7 +116,7 @@ def outcomes(cluster, batch):
         PATIENCE * 3,
         "every program has ended or waits for a deploy",
     )
-    found |= {task_id: ["waits", detail] for task_id, detail in cluster.db.sql(waiting)}
+    found |= {row.task_id: ["waits", row.detail] for row in cluster.db.sql(waiting)}
     with contextlib.closing(cluster.client.events()) as stream:
         while len(found) < len(batch):
             event = next(stream)
