@@ -308,10 +308,19 @@ static const struct json_value *record_for(struct admin *a, struct admin_actor w
     json_put_text(b, record, "by", value_utf8(a->arena, span_of(who.by)));
     if (who.reason != NULL)
         json_put_text(b, record, "reason", value_utf8(a->arena, span_of(who.reason)));
-    static const char *const options[] = {
-        "resume",          "fresh", "from",    "reuse",   "undo",
-        "leave",           "split", "no_undo", "dry_run", "allow_superseded",
-        "allow_after_hook", "allow_succeeded", "keep"};
+    static const char *const options[] = {"resume",
+                                          "fresh",
+                                          "from",
+                                          "reuse",
+                                          "undo",
+                                          "leave",
+                                          "split",
+                                          "no_undo",
+                                          "dry_run",
+                                          "allow_superseded",
+                                          "allow_after_hook",
+                                          "allow_succeeded",
+                                          "keep"};
     for (size_t i = 0; i < COUNT_OF(options); i++)
         if (json_kind(json_get(request, options[i])) != JSON_NULL)
             json_put_copy(b, record, options[i], json_get(request, options[i]));

@@ -5,7 +5,7 @@ import { path, post } from "./api.js";
 import { isUndo } from "./calls.js";
 import { badge, block, card, errorNotice, here, json, link, notice, operationUrl, small, table, taskUrl, time } from "./components.js";
 import { h, patch } from "./dom.js";
-import { clock, count, duration, plural } from "./format.js";
+import { capitalize, clock, count, duration, plural } from "./format.js";
 import { countByStatus, countsLine, troubleFirst } from "./shortened.js";
 
 const VALUE_SHOWN = 70;
@@ -167,10 +167,14 @@ export function rollbackChoice(run) {
   let latest = 0;
   async function refresh() {
     const turn = ++latest;
-    /** @type {Promise<{rollback?: RollbackSummary, undos: RollbackCall[], parent?: CancelledParent}>} */
+    /** @type {Promise<{rollback?: RollbackSummary, undos: RollbackCall[], parent?: CancelledParent, warning?: string}>} */
     const request = post(path`/runs/${run.run_id}/cancel`, { ...PREVIEW, ...Object.fromEntries(inputs.map(({ name, checked }) => [name, checked])) });
     const content = await request.then(
-      ({ rollback, undos, parent }) => [rollback ? rollbackPreview(rollback) : undoList("Starts these undos", undos), parent && parentPreview(parent)],
+      ({ rollback, undos, parent, warning }) => [
+        rollback ? rollbackPreview(rollback) : undoList("Starts these undos", undos),
+        warning && notice("warn", `${capitalize(warning)}.`),
+        parent && parentPreview(parent),
+      ],
       errorNotice,
     );
     if (turn === latest) patch(preview, content);

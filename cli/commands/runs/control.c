@@ -89,6 +89,8 @@ static void print_cancel_preview(const struct admin_reply *r)
     printf("run %s would be cancelled%s; nothing was changed\n", field_text(r->value, "run_id"),
            json_count(json_get(r->value, "undos")) > 0 ? "" : " without an undo");
     print_undos(r->value, "would start");
+    if (*field_text(r->value, "warning") != '\0')
+        printf("  warning: %s\n", field_text(r->value, "warning"));
 }
 
 // A signal of any name is stored, so a misspelled one would otherwise look like a success.

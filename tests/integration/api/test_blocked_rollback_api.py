@@ -43,4 +43,4 @@ def test_one_command_decides_one_rollback_or_a_filter(console: Any) -> None:
         return {task: one["undone"] for task, one in counts.items()} if all(counts.values()) else None
 
     assert wait_until(undone, 60, "all rollbacks have ended") == {"a": 0, "b": 1, "c": 1, "d": 0}
-    assert "rollback_blocked" not in [one["kind"] for one in console.call("getStatus")["findings"]]
+    assert "blocked by a call" not in console.cli("status").stdout

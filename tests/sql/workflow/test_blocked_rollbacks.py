@@ -92,8 +92,10 @@ def test_every_automatic_rollback_waits_at_a_call_that_stands(db: Any, run: Any,
 @pytest.mark.parametrize(("verdict", "undone"), [("succeeded", []), ("failed_final", ["charge.undo"])])
 def test_a_call_in_flight_blocks_only_if_it_succeeds(db: Any, run: Any, verdict: str, undone: list[str]) -> None:
     charge(db, run)
+    assert "warning" not in call(db, "admin_cancel_undos", task="t")
     ship = make(db, run, "ship", verdict=None)
     sent(db, ship)
+    assert "the call ship has no undo" in call(db, "admin_cancel_undos", task="t")["warning"]
     cancel(db)
     assert undo_all(db) == [] and findings(db) == []
     resolve(db, {"operation_id": ship, "revision": db.operation(ship).revision, "verdict": verdict})

@@ -75,6 +75,31 @@ BEGIN
             FROM @schema@.agent_runs r WHERE r.run_id = v_parent);
 END $$;
 
+-- expected_blocker: the name of a call that would block the automatic rollback of a run if it succeeds or has, or NULL.
+-- It does not search a family of more than 200 operations. Internal.
+CREATE OR REPLACE FUNCTION @schema@.expected_blocker(p_run_id uuid) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_effect  @schema@.tool_operations;
+    v_later   @schema@.tool_operations[];
+    v_blocker text;
+BEGIN
+    IF @schema@.is_wide_family(p_run_id, 200) OR NOT @schema@.began_with_guard(p_run_id) THEN
+        RETURN NULL;
+    END IF;
+    FOR v_effect IN SELECT * FROM @schema@.rollback_order(@schema@.chain_family(p_run_id),
+                                                          @schema@.completed_before(p_run_id))
+    LOOP
+        IF @schema@.rollback_state(@schema@.rollback_call(v_effect)) = 'pending' THEN
+            v_blocker := @schema@.blocking_call(v_effect, v_later);
+            EXIT WHEN v_blocker IS NOT NULL;
+        ELSIF @schema@.lacks_undo(v_effect) THEN
+            v_later := v_later || v_effect;
+        END IF;
+    END LOOP;
+    RETURN (SELECT op.step_id FROM @schema@.tool_operations op WHERE op.operation_id = v_blocker);
+END $$;
+
 -- cancel_undos: the document of admin_cancel_undos() for one run. Internal.
 CREATE OR REPLACE FUNCTION @schema@.cancel_undos(p_query jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -83,9 +108,13 @@ DECLARE
     v_status text := (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = v_run);
     v_undos  jsonb[] := '{}';
     v_parent jsonb;
+    v_call   text;
 BEGIN
     IF NOT p_query @> '{"no_undo": true}' THEN
         v_undos := @schema@.ending_undos(v_run, false);
+    END IF;
+    IF v_undos <> '{}' AND @schema@.cancel_rolls_back(v_run) THEN
+        v_call := @schema@.expected_blocker(v_run);
     END IF;
     IF v_status IN ('pending', 'running') THEN
         v_parent := @schema@.parent_consequences(v_run, v_undos);
@@ -93,6 +122,9 @@ BEGIN
     RETURN jsonb_build_object('run_id', v_run, 'status', v_status, 'undos', v_undos,
         'outcome', CASE WHEN v_status IS NULL THEN 'missing' WHEN v_status IN ('pending', 'running') THEN 'ok' ELSE 'already_terminal' END)
         || CASE WHEN v_parent IS NULL THEN '{}' ELSE jsonb_build_object('parent', v_parent) END
+        || CASE WHEN v_call IS NULL THEN '{}' ELSE jsonb_build_object('warning', format(
+               'the call %s has no undo; if it stands, the undos of earlier work wait for holdfast rollback',
+               v_call)) END
         || coalesce((SELECT jsonb_build_object('warning', format('its input stays in a failing batch until holdfast retry %s --split', b.run_id))
                      FROM @schema@.failing_source(v_run) b WHERE @schema@.is_batch(b.run_id)), '{}');
 END $$;

@@ -1,5 +1,5 @@
 -- resolve(p_operation_ids[], p_revisions[], p_verdict[], p_who[], p_why[], p_remote_ids[], p_results[], p_evidence[])
---                                     → item, outcome, run_id, woke, epoch, status, revision, detail  interface; operator
+--                                  → item, outcome, run_id, woke, epoch, status, revision, detail  interface; operator
 -- A person's decision about an operation in doubt, with the evidence it rests on. It counts only for the state that the
 -- person looked at (p_revisions); queries of it meanwhile do not change that.
 --
