@@ -9,7 +9,11 @@ from workflow_calls import commit, declare, define
 
 
 def changes(db, version=95):
-    return {row.subject: row.names for row in db.sql("SELECT * FROM @schema@.upgrade_changes(%s)", version)}
+    return {row.subject: row.names for row in db.sql("SELECT * FROM @schema@.changes_of_0_10(%s)", version)}
+
+
+def listed(db, version):
+    return [row.names for row in db.sql("SELECT * FROM @schema@.upgrade_changes(%s)", version)]
 
 
 def declare_tool(db, name, **declaration):
@@ -33,7 +37,8 @@ def test_handlers_and_tools_with_earlier_defaults_are_listed(db):
         for kind in ("handlers", "tools")
         for release, names in (("0.5", ["a", "b"]), ("0.6", ["c"]))
     }
-    assert changes(db, version=96) == {}
+    assert listed(db, 95) == list(changes(db).values())
+    assert listed(db, 96) == []
 
 
 def test_the_former_limit_of_the_tasks_topic_is_listed(db):
@@ -56,6 +61,26 @@ def test_declared_schedules_that_allow_overlap_are_listed(db):
         define(db, name=name, overlap=overlap)
     db.sql("UPDATE @schema@.schedules SET declared_until = now() WHERE name <> 'stored'")
     assert list(changes(db).values()) == [["declared"]]
+
+
+def test_tools_that_can_block_a_rollback_are_listed_if_rollbacks_are_in_use(db):
+    declare_tool(db, "ship")
+    declare_tool(db, "charge", compensate_tool="refund")
+    declare_tool(db, "mail", notice=True)
+    declare(db, rollback_on="never")
+    assert listed(db, 102) == []
+    declare(db, "order", rollback_on="failure")
+    assert listed(db, 102) == [["ship"]]
+    assert listed(db, 103) == []
+
+
+def test_repeatable_tools_and_schedules_that_drop_missed_times_are_listed(db):
+    declare(db)
+    declare_tool(db, "set_price", capability="safe_to_repeat")
+    for name, missed in (("declared", "latest"), ("all", "all"), ("stored", "latest")):
+        define(db, name=name, missed=missed)
+    db.sql("UPDATE @schema@.schedules SET declared_until = now() WHERE name <> 'stored'")
+    assert listed(db, 102) == [["set_price"], ["declared"]]
 
 
 @pytest.mark.parametrize("work", ["none", "finished", "ready", "leased", "parked", "call"])

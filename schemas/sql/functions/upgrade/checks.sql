@@ -110,6 +110,34 @@ CREATE OR REPLACE FUNCTION @schema@.changes_of_0_11()
 RETURNS TABLE (subject text, names text[], step text)
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
+    RETURN QUERY
+    SELECT 'tools without an undo that can now block a rollback', array_agg(used.name ORDER BY used.name),
+           'An automatic rollback now waits for an operator at a later call of such a tool. Once all pods are '
+           'upgraded, set needs_no_undo on the tools whose calls may stand when earlier work is undone.'
+    FROM @schema@.declarations_in_use() used
+    WHERE used.kind = 'tool' AND NOT used.name ^@ 'holdfast.'
+      AND NOT (used.declaration ? 'compensate_tool' OR used.declaration @> '{"notice": true}'
+               OR used.declaration @> '{"capability": "safe_to_repeat"}')
+      AND (EXISTS (SELECT FROM @schema@.declarations_in_use() handler
+                   WHERE handler.kind = 'handler' AND handler.declaration ->> 'rollback_on' <> 'never')
+           OR EXISTS (SELECT FROM @schema@.tool_operations op WHERE op.tool_name = 'holdfast.undo'))
+    HAVING count(*) > 0;
+    RETURN QUERY
+    SELECT 'safe_to_repeat tools', array_agg(used.name ORDER BY used.name),
+           'A call is no longer sent again after its run was cancelled. Detach a call that must finish all the same.'
+    FROM @schema@.declarations_in_use() used
+    WHERE used.kind = 'tool' AND used.declaration @> '{"capability": "safe_to_repeat"}'
+    HAVING count(*) > 0;
+    IF to_regclass('@schema@.declared_schedules') IS NOT NULL THEN
+        -- Pods have declared `latest` whether or not the program had asked for it.
+        RETURN QUERY
+        SELECT 'schedules that may have no schedule_missed', array_agg(schedule.name ORDER BY schedule.name),
+               'Without that option, missed times are now kept, and are a finding until they are fired or dismissed. '
+               'Set schedule_missed = latest where only the latest time matters.'
+        FROM @schema@.schedules schedule
+        WHERE schedule.missed = 'latest' AND schedule.declared_until IS NOT NULL
+        HAVING count(*) > 0;
+    END IF;
 END $$;
 
 -- upgrade_changes: returns what an upgrade from the schema version p_version changes without a change of the program.
