@@ -71,6 +71,16 @@ PROBLEM("kafka.topic_recreated", warning, AN_HOUR, "topic",
 PROBLEM("ingest.other_cluster", error, ONGOING, "",
         "A pod is connected to another Kafka cluster, and reads no records",
         "Correct kafka.bootstrap.servers, or accept the move with holdfast failover kafka.")
+PROBLEM("kafka.topic_missing", error, RETRIED, "topic",
+        "A topic that the pods should read does not exist",
+        "Create it, or correct its name in the configuration.")
+PROBLEM("ingest.start_in_doubt", error, ONGOING, "topic",
+        "A pod cannot tell where to go on reading a topic, and reads no records",
+        "Set the group's offsets for that topic with kafka-consumer-groups.sh --reset-offsets. "
+        "The pods need no restart.")
+PROBLEM("ingest.start_unchecked", error, RETRIED, "",
+        "A pod cannot compare its consumer group with the database, and reads no records",
+        "Run holdfast doctor with that pod's configuration.")
 PROBLEM("ingest.waits_for_kafka", error, RETRIED, "",
         "A pod cannot open its consumer of tasks",
         "Run holdfast doctor with that pod's configuration.")
@@ -103,12 +113,18 @@ PROBLEM("relay.comparison_incomplete", warning, AN_HOUR, "",
         "The relay could not compare all topics with the database, so lost writes can go "
         "unnoticed",
         "Allow the pods to READ the intents topic and ingest.group.")
-PROBLEM("relay.result_unreadable", error, TEN_MINUTES, "topic",
-        "A hanging Kafka transaction keeps consumers from reading results",
-        "holdfast doctor prints the command that ends it.")
+PROBLEM("relay.result_unreadable", warning, ONGOING_SLOWLY, "topic",
+        "Another producer's open transaction keeps consumers from reading",
+        "Nothing is lost. To shorten the wait, let that producer commit more often.")
+PROBLEM("relay.transaction_hangs", error, TEN_MINUTES, "topic",
+        "A hanging Kafka transaction keeps consumers from reading",
+        "The command ends it, but can lose events; see docs/operations/monitoring.md.")
+PROBLEM("relay.bookmark_old", warning, ONGOING_SLOWLY, "topic",
+        "The relay has not stored its bookmark for five minutes, so a takeover will read more",
+        "Check the latency of Kafka.")
 PROBLEM("relay.end_hidden", warning, AN_HOUR, "topic",
         "The relay has found a hanging Kafka transaction on its own topic",
-        "holdfast doctor prints the command that ends it.")
+        "End it with kafka-transactions.sh abort, at the offset that the pod has logged.")
 PROBLEM("relay.identity_unreadable", warning, AN_HOUR, "",
         "The relay topic has a record that no relay wrote",
         "Allow only the pods to write to that topic.")

@@ -121,6 +121,67 @@ enum broker_result broker_has_unread_before(struct broker_history *h, const char
     return result_of(err, topic, ret_error);
 }
 
+enum broker_result broker_has_read_since(struct broker_history *h, const char *topic,
+                                         int64_t unix_ms, bool *ret, struct broker_error *ret_error)
+{
+    rd_kafka_topic_partition_list_t *committed CLEANUP(list_drop) = NULL;
+    rd_kafka_topic_partition_list_t *later CLEANUP(list_drop) = NULL;
+    rd_kafka_resp_err_t err = list_committed(h, topic, &committed);
+    if (!err)
+        err = ask_offsets(h, committed, unix_ms, &later);
+    *ret = false;
+    for (int i = 0; !err && i < committed->cnt; i++)
+        *ret |= later->elems[i].offset >= 0 && later->elems[i].offset < committed->elems[i].offset;
+    return result_of(err, topic, ret_error);
+}
+
+// The partitions in which the group has no offset, each with its moved_ms in place of an offset.
+static rd_kafka_topic_partition_list_t *
+without_offset(rd_kafka_topic_partition_list_t *committed, const char *topic,
+               const struct broker_stored_place *places, size_t n)
+{
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(8);
+    for (const struct broker_stored_place *p = places; p < places + n; p++) {
+        const rd_kafka_topic_partition_t *own =
+            rd_kafka_topic_partition_list_find(committed, topic, p->partition);
+        if (own != NULL && own->offset < 0)
+            rd_kafka_topic_partition_list_add(list, topic, p->partition)->offset = p->moved_ms;
+    }
+    return list;
+}
+
+enum broker_result broker_compare_places(struct broker_history *h, const char *topic,
+                                         struct broker_stored_place *places, size_t n,
+                                         struct broker_error *ret_error)
+{
+    rd_kafka_topic_partition_list_t *committed CLEANUP(list_drop) = NULL;
+    rd_kafka_topic_partition_list_t *ends CLEANUP(list_drop) = NULL;
+    rd_kafka_topic_partition_list_t *starts CLEANUP(list_drop) = NULL;
+    rd_kafka_resp_err_t err = list_committed(h, topic, &committed);
+    rd_kafka_topic_partition_list_t *later CLEANUP(list_drop) =
+        without_offset(committed, topic, places, n);
+    // In this order, a record that arrives or expires meanwhile is not taken for an old one.
+    if (!err)
+        err = ask_offsets(h, later, RD_KAFKA_OFFSET_END, &ends);
+    if (!err && later->cnt > 0)
+        err = rd_kafka_offsets_for_times(h->rk, later, broker_wait_ms(h->timeout_ms));
+    for (int i = 0; !err && i < later->cnt; i++)
+        err = later->elems[i].err;
+    if (!err)
+        err = ask_offsets(h, later, RD_KAFKA_OFFSET_BEGINNING, &starts);
+    int next = 0; // the three lists are in the order of the places
+    for (struct broker_stored_place *p = places; !err && p < places + n; p++) {
+        if (next < later->cnt && later->elems[next].partition == p->partition) {
+            int64_t first_later = later->elems[next].offset;
+            p->first_later = first_later >= 0 ? first_later : ends->elems[next].offset;
+            p->first = starts->elems[next++].offset;
+        } else if (rd_kafka_topic_partition_list_find(committed, topic, p->partition) != NULL) {
+            p->has_offset = true;
+        }
+    }
+    return result_of(err, topic, ret_error);
+}
+
 enum broker_result broker_was_written(struct broker_history *h, const char *topic, bool *ret,
                                       struct broker_error *ret_error)
 {

@@ -19,9 +19,32 @@ MUST_CHECK enum broker_result broker_has_unread_before(struct broker_history *hi
                                                        const char *topic, int64_t unix_ms,
                                                        bool *ret, struct broker_error *ret_error);
 
+// Whether the group's offset in a partition is past a record of that time or later.
+MUST_CHECK enum broker_result broker_has_read_since(struct broker_history *history,
+                                                    const char *topic, int64_t unix_ms, bool *ret,
+                                                    struct broker_error *ret_error);
+
+// A reader's position in a partition, beside what Kafka has there.
+struct broker_stored_place {
+    int32_t partition;
+    int64_t position;
+    int64_t moved_ms; // the Unix time by which the reader had reached the position
+    // Set by broker_compare_places(); the offsets only if the group has none.
+    bool has_offset;
+    int64_t first;       // the offset of the partition's first record, or else its end
+    int64_t first_later; // the same for the records of moved_ms or later
+};
+// Sets nothing for a partition that does not exist, and nothing at all if it fails.
+MUST_CHECK enum broker_result broker_compare_places(struct broker_history *history,
+                                                    const char *topic, struct broker_stored_place *places,
+                                                    size_t n, struct broker_error *ret_error);
+
 // Whether the topic has ever had a record, even if that has expired.
 MUST_CHECK enum broker_result broker_was_written(struct broker_history *history, const char *topic,
                                                  bool *ret, struct broker_error *ret_error);
+
+// The brokers' transaction.max.timeout.ms, or Kafka's default if it cannot be read.
+int64_t broker_longest_transaction_ms(struct broker *broker, int timeout_ms);
 
 // An offset of the group.
 struct broker_commit {

@@ -136,7 +136,7 @@ void broker_sampler_take(struct broker_sampler *sampler, rd_kafka_t *rk,
             int64_t end =
                 end_of(rk, rd_kafka_topic_partition_list_find(asked, part->topic, part->partition));
             topic->ends[topic->end_count++] =
-                (struct broker_end){part->partition, end, part->offset, false};
+                (struct broker_end){part->partition, end, part->offset, false, part->offset};
         }
     }
     rd_kafka_topic_partition_list_destroy(asked);

@@ -14,6 +14,7 @@ struct broker_end {
     int64_t end;      /* every record that Kafka held at the time of the sample is below it */
     int64_t position; /* every record below it is done, as of broker_sampler_read() */
     bool own;         /* the position is this consumer's, and not the group's committed offset */
+    int64_t committed; /* the group's verified offset; negative if unknown */
 };
 
 struct broker_topic_ends {

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "broker/broker_int.h"
+#include "broker/history.h"
 
 #define SEGMENT_BYTES "1048576" /* compaction never looks at the active segment: keep it small */
 #define DIRTY_RATIO "0.1"
@@ -400,14 +401,13 @@ static void judge(const struct broker_topic *topic, struct broker_topic_state *s
 }
 
 /* The entries belong to *ret_event, which the caller destroys after BROKER_OK. */
-static enum broker_result read_settings(struct admin *a, const char *topic,
-                                        rd_kafka_event_t **ret_event,
+static enum broker_result read_settings(struct admin *a, rd_kafka_ResourceType_t type,
+                                        const char *topic, rd_kafka_event_t **ret_event,
                                         const rd_kafka_ConfigEntry_t ***ret_entries, size_t *ret_n,
                                         struct broker_error *ret_error)
 {
     for (;;) {
-        rd_kafka_ConfigResource_t *resource =
-            rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topic);
+        rd_kafka_ConfigResource_t *resource = rd_kafka_ConfigResource_new(type, topic);
         rd_kafka_AdminOptions_t *options = options_for(a, RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
         rd_kafka_DescribeConfigs(a->rk, &resource, 1, options, a->queue);
         rd_kafka_AdminOptions_destroy(options);
@@ -445,13 +445,16 @@ static enum broker_result describe(struct admin *a, const struct broker_topic *t
         rd_kafka_event_t *event = NULL;
         const rd_kafka_ConfigEntry_t **entries = NULL;
         size_t n = 0;
-        enum broker_result result = read_settings(a, topic->name, &event, &entries, &n, ret_error);
+        enum broker_result result =
+            read_settings(a, RD_KAFKA_RESOURCE_TOPIC, topic->name, &event, &entries, &n, ret_error);
         if (result != BROKER_OK)
             return result;
         for (size_t i = 0; i < n; i++)
             read_entry(entries[i], state, &policy);
         rd_kafka_event_destroy(event);
     }
+    if (state->reports_cleanup && !policy.remove) /* Kafka then ignores retention.ms */
+        state->retention_ms = -1;
     judge(topic, state, &policy);
     return BROKER_OK;
 }
@@ -476,7 +479,8 @@ static enum broker_result forbid_unclean_election(struct admin *a, const char *t
     rd_kafka_event_t *event = NULL;
     const rd_kafka_ConfigEntry_t **entries = NULL;
     size_t n = 0;
-    enum broker_result result = read_settings(a, topic, &event, &entries, &n, ret_error);
+    enum broker_result result =
+            read_settings(a, RD_KAFKA_RESOURCE_TOPIC, topic, &event, &entries, &n, ret_error);
     if (result != BROKER_OK)
         return result;
     rd_kafka_ConfigResource_t *resource =
@@ -551,6 +555,33 @@ enum broker_result broker_topics_check(struct broker *broker, const struct broke
     if (result == BROKER_OK)
         memcpy(ret, states, n * sizeof *states);
     return result;
+}
+
+int64_t broker_longest_transaction_ms(struct broker *broker, int timeout_ms)
+{
+    enum { KAFKA_DEFAULT_MS = 15 * 60 * 1000 };
+    struct admin a CLEANUP(admin_close) = {0};
+    struct broker_error error;
+    if (admin_open(&a, broker, timeout_ms, &error) != BROKER_OK)
+        return KAFKA_DEFAULT_MS;
+    char id[16];
+    int32_t any_broker = rd_kafka_controllerid(a.rk, broker_wait_ms(timeout_ms));
+    (void)snprintf(id, sizeof id, "%d", (int)any_broker);
+    rd_kafka_event_t *event = NULL;
+    const rd_kafka_ConfigEntry_t **entries = NULL;
+    size_t n = 0;
+    if (any_broker < 0 ||
+        read_settings(&a, RD_KAFKA_RESOURCE_BROKER, id, &event, &entries, &n, &error) != BROKER_OK)
+        return KAFKA_DEFAULT_MS;
+    int64_t longest_ms = KAFKA_DEFAULT_MS;
+    for (size_t i = 0; i < n; i++) {
+        const char *value = rd_kafka_ConfigEntry_value(entries[i]);
+        if (value &&
+            strcmp(rd_kafka_ConfigEntry_name(entries[i]), "transaction.max.timeout.ms") == 0)
+            longest_ms = strtoll(value, NULL, 10);
+    }
+    rd_kafka_event_destroy(event);
+    return longest_ms;
 }
 
 enum broker_result broker_topics_apply(struct broker *broker, const struct broker_topic *topics,

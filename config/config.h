@@ -31,7 +31,7 @@ struct config_kafka {
 /* A source that needs a start_time. A pod leaves out all sources of its topic. */
 struct config_waiting_source {
     const struct config_waiting_source *next;
-    const char *name, *topic, *cause;
+    const char *name, *topic, *needs, *cause;
 };
 
 struct config {

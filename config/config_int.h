@@ -149,6 +149,8 @@ bool config_next_filter_value(const char **list, struct text *ret); /* source_fo
 bool config_lists_topic(const char *list, struct span topic);
 /* topic_sources.c; also sets start_ms. */
 void config_check_sources(struct loading *l, struct config_topic_source *sources, size_t n);
+/* Needs the handlers. */
+void config_check_source_order(struct loading *l);
 void config_check_tools(struct loading *l); /* tool_rules.c */
 
 /* The known name nearest to a wrong one, NULL when none is near. "lease.tl_ms" -> "lease.ttl_ms" */

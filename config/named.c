@@ -233,6 +233,7 @@ void config_apply_named(struct loading *l)
     apply_workers(l, names);
     apply_tools(l, names);
     apply_handlers(l, names);
+    config_check_source_order(l);
     size_t declared = l->cfg->n_tools + l->cfg->n_handlers - 1; // without the built-in handler
     if (declared > CONFIG_MAX_NAMES)
         config_error(l, "configuration",

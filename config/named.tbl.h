@@ -278,6 +278,7 @@ NAMED(source, filter, TEXT, "", 0, 0, "", 0, "Where to find the value that must 
 NAMED(source, filter_value, TEXT, "", 0, 0, "", 0, "The value that selects an event, compared as text")
 NAMED(source, filter_values, TEXT, "", 0, 0, "", 0, "Instead of filter_value: several values, separated by commas")
 NAMED(source, first_only, BOOL, "false", 0, 0, "", 0, "For start without dedup_key: only the first event of each task ID is wanted. Later ones are dropped, instead of becoming dead letters if their input differs")
+NAMED(source, ordered, BOOL, "true", 0, 0, "", 0, "For start: the events wait until the handler is ordered, debounced or an entity. false: their runs may execute in any order")
 NAMED(source, fan_out, BOOL, "false", 0, 0, "", 0, "Act on every event that this source selects, whether or not other sources do. Otherwise only the first source gets an event")
 NAMED(source, tombstones, CHOICE, "skip", 0, 0, "skip|include|only", 0, "Whether the source acts on records without a value")
 NAMED(source, connect_types, CHOICE, "ask", 0, 0, "warn|all|none|ask", 0, "Whether the logical types of Kafka Connect and Debezium become strings (all) or arrive as written (none). ask pauses at the first one; see [Kafka Connect types](sources.md#kafka-connect-types)")

@@ -118,7 +118,7 @@ struct config_topic_source {
     enum config_source_format format;
     enum config_connect_types connect_types;
     enum config_tombstones tombstones;
-    bool fan_out, first_only;
+    bool fan_out, first_only, ordered;
 };
 
 struct config_sweep {

@@ -299,3 +299,21 @@ void config_check_sources(struct loading *l, struct config_topic_source *sources
             check_pair(&c, &sources[i], &sources[k]);
     }
 }
+
+void config_check_source_order(struct loading *l)
+{
+    const struct config *cfg = l->cfg;
+    for (size_t i = 0; i < cfg->n_sources; i++) {
+        const struct config_topic_source *s = &cfg->sources[i];
+        const struct config_handler *handler = config_handler(cfg, s->handler);
+        /* An application declares its handlers only when it runs. */
+        if (s->action != ACTION_START || !s->ordered || handler == NULL ||
+            handler->kind == HANDLER_WORKER || config_keeps_order(handler))
+            continue;
+        const char *section = arena_printf(l->arena, "source.%s", s->name);
+        text_addf(&cfg->origins->warnings,
+                  "%s: %s: handler %s keeps no order, so a new source waits; set ordered = true and "
+                  "key_by in [handler.%s], or ordered = false in [%s]\n",
+                  config_place(cfg, section, "handler"), section, s->handler, s->handler, section);
+    }
+}

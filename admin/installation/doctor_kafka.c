@@ -56,7 +56,7 @@ static void check_request_keep(struct doctor *d, const struct broker_topic_state
           (long long)d->request_keep_ms);
 }
 
-// A transaction that its coordinator has forgotten never ends, and nobody can read what follows it.
+// Nobody can read what follows an open transaction. One look cannot tell whether it will end.
 static void check_readable(struct doctor *d, struct broker *broker, const char *topic)
 {
     struct broker_error error = {.text = ""};
@@ -66,11 +66,11 @@ static void check_readable(struct doctor *d, struct broker *broker, const char *
         return; // not reachable: said before
     found(d, VERDICT_FAIL, arena_printf(d->arena, "topic %s", topic),
           arena_printf(d->arena,
-                       "kafka-transactions.sh abort --topic %s --partition %d --start-offset %lld"
-                       "; if the service refuses that, ask its operator",
-                       topic, (int)error.hidden_partition, (long long)error.hidden_from),
-          "partition %d: a hanging transaction blocks consumers at offset %lld. Aborting it on the "
-          "results topic can lose events; see docs/operations/monitoring.md",
+                       "kafka-transactions.sh find-hanging --topic %s --partition %d shows whether "
+                       "it will end by itself",
+                       topic, (int)error.hidden_partition),
+          "partition %d: an open transaction blocks consumers at offset %lld; see "
+          "docs/operations/monitoring.md",
           (int)error.hidden_partition, (long long)error.hidden_from);
 }
 

@@ -16,18 +16,31 @@ static void check_expired(struct findings *all, const struct json_value *loss)
                                     "have logged their offsets as kafka.records_lost."});
 }
 
+static const char *advice_for_paused(struct span needs)
+{
+    if (span_eq_text(needs, "start_time"))
+        return "Set start_time to the time of the first event that should start a run, or to "
+               "1970-01-01T00:00:00Z for all events.";
+    if (span_eq_text(needs, "another start_time"))
+        return "Remove start_time to begin with the next unread event. To get the earlier events, "
+               "stop the pods, and set the offsets of ingest.group for this topic to that time.";
+    if (span_eq_text(needs, "a choice of order"))
+        return "If the events of one key must apply in order, as the changes of a row must, give "
+               "the handler ordered = true and key_by = key. Otherwise give the source "
+               "ordered = false.";
+    if (span_eq_text(needs, "its handler"))
+        return "Start the application, or correct the source's option handler.";
+    return "Set connect_types = all to get such values as text, such as 12.30, or "
+           "connect_types = none if the task decodes them. Task IDs that contain one differ "
+           "between the two.";
+}
+
 static void check_paused(struct findings *all, const struct json_value *paused)
 {
     const char *message =
         arena_printf(all->arena, "Source %s needs %s, so the events of topic %s wait in Kafka.",
                      text_of(paused, "source"), text_of(paused, "needs"), text_of(paused, "topic"));
-    const char *advice =
-        span_eq_text(value_text(paused, "needs"), "start_time")
-            ? "Set start_time to the time of the first event that should start a run, or to "
-              "1970-01-01T00:00:00Z for all events."
-            : "Set connect_types = all to get such values as text, such as 12.30, or "
-              "connect_types = none if the task decodes them. Task IDs that contain one differ "
-              "between the two.";
+    const char *advice = advice_for_paused(value_text(paused, "needs"));
     findings_add(all, (struct finding){SEVERITY_ERROR, "source_paused", message,
                                        .cause = text_of(paused, "cause"), .advice = advice});
 }

@@ -20,6 +20,9 @@ enum {
     IDLE_MS = 10000, // of one that does not, while others write to its topic
     FAILED_MS = 30000,
     ASK_MS = 250, // the lane's events wait meanwhile
+    MAX_SLOW_ANSWERS = 3,
+    QUIET_FACTOR = 20, // a slow broker gets about a twentieth of the lane's time
+    OLD_MS = 5 * 60 * 1000,
     VERIFY_MS = 15000,
 };
 
@@ -27,8 +30,9 @@ enum turn shard_load_bookmark(struct relay_lane *lane, struct shard *s)
 {
     const struct json_value *stored = NULL;
     const char *query = arena_printf(lane->arena, "{\"shard\":%d}", (int)s->number);
-    if (fence_document(lane->lane, &relay_bookmark, span_of(query), lane->arena, &stored) !=
-        OUTCOME_OK) {
+    // A scan needs no bookmark, so only an error that will pass is waited for.
+    if (outcome_class(fence_document(lane->lane, &relay_bookmark, span_of(query), lane->arena,
+                                     &stored)) == CLASS_RETRY) {
         return shard_start_later(s, "bookmark", fence_error(lane->lane));
     }
     const struct json_value *offsets = json_get(stored, "offsets");
@@ -131,18 +135,44 @@ static bool save(struct relay_lane *lane, const struct shard *s, const int64_t *
 }
 
 // A failure leaves the older bookmark, which is still right.
+static void store_later(struct relay_lane *lane, struct shard *s, const char *why)
+{
+    struct relay_bookmark *mark = &s->bookmark;
+    if (mark->failing_since_us == 0) {
+        mark->failing_since_us = clock_mono_us();
+    }
+    if (clock_mono_us() - mark->failing_since_us > OLD_MS * CLOCK_MS) {
+        log_event(LOG_WARN, "relay.bookmark_old", LOG_TEXT("topic", s->to->topic),
+                  LOG_TEXT("detail", why));
+    } else {
+        log_event(LOG_DEBUG, "relay.bookmark_waits", LOG_INT("shard", s->number),
+                  LOG_TEXT("detail", why));
+    }
+    bool waits_longer = mark->slow_answers < MAX_SLOW_ANSWERS;
+    mark->slow_answers += waits_longer;
+    mark->due_us = mark->quiet_us =
+        clock_deadline_us((waits_longer ? IDLE_MS : FAILED_MS) * CLOCK_MS);
+    lane->bookmarks_us = clock_deadline_us(IDLE_MS * CLOCK_MS);
+}
+
 static void store(struct relay_lane *lane, struct shard *s)
 {
     struct relay_bookmark *mark = &s->bookmark;
     struct broker_error error = {.text = ""};
     int64_t *ends = NULL;
     int32_t n = 0;
-    if (broker_txn_topic_ends(s->txn, s->to->topic, ASK_MS, &ends, &n, &error) != BROKER_OK) {
-        log_event(LOG_DEBUG, "relay.bookmark_waits", LOG_INT("shard", s->number),
-                  LOG_TEXT("detail", error.text));
-        mark->due_us = mark->quiet_us = clock_deadline_us(FAILED_MS * CLOCK_MS);
-        lane->bookmarks_us = clock_deadline_us(IDLE_MS * CLOCK_MS);
+    int64_t asked_us = clock_mono_us();
+    if (broker_txn_topic_ends(s->txn, s->to->topic, ASK_MS << mark->slow_answers, &ends, &n,
+                              &error) != BROKER_OK) {
+        store_later(lane, s, error.text);
         return;
+    }
+    int64_t took_us = clock_mono_us() - asked_us;
+    mark->failing_since_us = 0;
+    if (took_us < ASK_MS * CLOCK_MS) {
+        mark->slow_answers = 0;
+    } else {
+        lane->bookmarks_us = clock_deadline_us(QUIET_FACTOR * took_us);
     }
     mark->quiet_us = clock_deadline_us(BUSY_MS * CLOCK_MS);
     mark->due_us = clock_deadline_us(IDLE_MS * CLOCK_MS);

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/problems.h"
+#include "broker/history.h"
 
 enum {
     WAIT_MS = 100, // in the lane's round; what has not ended then is asked about again
@@ -23,12 +24,43 @@ enum {
     NO_ANSWER_MS = 500,
     OWN_MS = 3000, // it takes milliseconds where Kafka has not forgotten it
     LOOK_MS = 200, // at a start
+    SETTINGS_MS = 2000,
     ABORT_MS = 3000,
     ABORT_LONGEST_WAIT_MS = 60000,
     REAPER_MS = 15000, // after its time-out: Kafka looks for such ones every 10 s
 };
 
 // ---- others' transactions ----
+
+// Another producer may have a longer timeout than the relay. Its transaction hangs only once it has
+// outlasted the longest that the brokers allow.
+static void report_open(const struct relay_lane *lane, const struct shard *s, int32_t partition,
+                        struct relay_hiding *h)
+{
+    const char *topic = s->to->topic;
+    if (h->longest_ms == 0) {
+        h->longest_ms = broker_longest_transaction_ms(lane->relay->outbox->broker, SETTINGS_MS);
+        log_event(LOG_WARN, "relay.result_unreadable", LOG_TEXT("topic", topic),
+                  LOG_INT("partition", partition), LOG_INT("offset", h->from),
+                  LOG_TEXT("detail", "another producer's open transaction blocks consumers at this "
+                                     "offset until it ends"));
+    }
+    if (clock_mono_us() - h->since_us < (h->longest_ms + REAPER_MS) * CLOCK_MS) {
+        problem_note("relay.result_unreadable", LOG_TEXT("topic", topic));
+        return;
+    }
+    const char *command = arena_printf(
+        lane->arena, "kafka-transactions.sh abort --topic %s --partition %d --start-offset %lld",
+        topic, (int)partition, (long long)h->from);
+    if (h->hangs) {
+        problem_note("relay.transaction_hangs", LOG_TEXT("topic", topic),
+                     LOG_TEXT("detail", command));
+    } else {
+        log_event(LOG_ERROR, "relay.transaction_hangs", LOG_TEXT("topic", topic),
+                  LOG_TEXT("detail", command));
+    }
+    h->hangs = true;
+}
 
 bool lane_outlasted(struct relay_lane *lane, struct shard *s, int32_t partition, int64_t from)
 {
@@ -48,17 +80,7 @@ bool lane_outlasted(struct relay_lane *lane, struct shard *s, int32_t partition,
     if (now - h->since_us < longest_ms * CLOCK_MS) {
         return false;
     }
-    problem_note("relay.result_unreadable", LOG_TEXT("topic", s->to->topic),
-                 LOG_INT("partition", partition), LOG_INT("offset", from));
-    if (!h->told) {
-        h->told = true;
-        log_event(
-            LOG_ERROR, "relay.result_unreadable", LOG_TEXT("topic", s->to->topic),
-            LOG_INT("partition", partition), LOG_INT("offset", from),
-            LOG_TEXT("detail",
-                     "a hanging transaction blocks consumers at this offset. kafka-transactions.sh "
-                     "abort ends it but can lose events; see docs/operations/monitoring.md"));
-    }
+    report_open(lane, s, partition, h);
     return true;
 }
 

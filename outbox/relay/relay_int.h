@@ -54,7 +54,8 @@ struct relay_foreign {
 struct relay_hiding {
     int64_t from; // where it began
     int64_t since_us;
-    bool told;
+    int64_t longest_ms; // that the brokers allow a transaction; 0 until it is needed
+    bool hangs;         // already logged
 };
 
 struct relay_hidings {
@@ -75,6 +76,8 @@ struct relay_bookmark {
     } witness;
     int64_t due_us;   // when to store it next
     int64_t quiet_us; // not before, however much is published
+    int64_t failing_since_us; // 0 after Kafka has answered
+    int slow_answers;         // each doubles the wait for Kafka
 };
 
 struct shard {

@@ -183,7 +183,7 @@ static enum broker_result check_topic(const struct relay_lane *lane, const struc
 // Without a bookmark, the topic is read from a time on. Only the brokers' times can be searched by:
 // the clock of a pod that published may have been wrong by any amount, and where records bear that,
 // all are read.
-static enum broker_result find_range(struct relay_lane *lane, const struct shard *s,
+static enum broker_result find_range(struct relay_lane *lane, struct shard *s,
                                      const struct relay_scan *scan, struct broker_range *ret,
                                      struct broker_error *ret_error)
 {
@@ -191,8 +191,13 @@ static enum broker_result find_range(struct relay_lane *lane, const struct shard
                                  .partitions = s->bookmark.partitions};
     enum broker_result result =
         scan->ordinary ? shard_verify_bookmark(lane, s, &ret->by_offsets, ret_error) : BROKER_OK;
-    if (result != BROKER_OK || ret->by_offsets) {
+    if (ret->by_offsets || (result != BROKER_OK && ret_error->hidden)) {
         return result;
+    }
+    if (result != BROKER_OK) {
+        log_event(LOG_INFO, "relay.bookmark_unreadable", LOG_INT("shard", s->number),
+                  LOG_TEXT("detail", ret_error->text));
+        s->bookmark.witness.known = false; // which says nothing about a recreated topic
     }
     struct broker_topic_state state = {0};
     result = check_topic(lane, s, &state, ret_error);
@@ -220,8 +225,8 @@ static enum turn results_hidden(struct relay_lane *lane, struct shard *s,
               LOG_TEXT("topic", s->to->topic),
               LOG_INT("partition", error->hidden_partition), LOG_INT("offset", error->hidden_from),
               LOG_TEXT("detail",
-                       "a hanging transaction blocks this shard's recovery. kafka-transactions.sh "
-                       "abort ends it but can lose events; see docs/operations/monitoring.md"));
+                       "another producer's open transaction blocks this shard's recovery; see "
+                       "docs/operations/monitoring.md"));
     return TURN_LATER;
 }
 

@@ -15,6 +15,7 @@
 #include "pool/ingest/record_int.h"
 #include "pool/ingest/registry.h"
 #include "pool/ingest/replay_int.h"
+#include "pool/ingest/resume_int.h"
 #include "pool/ingest/throttle_int.h"
 #include "pool/pool_int.h"
 #include "schemas/messages/reply.h"
@@ -31,6 +32,7 @@ enum {
     POLL_MANY = 256,
     ROOM_WAIT_MS = 500,
     ROOM_STEP_MS = 10,
+    DOUBT_AGAIN_MS = 5000,
 };
 
 /* What ingest takes. Slow: at least one topic is throttled for its backlog. */
@@ -42,6 +44,8 @@ struct ingest {
     struct broker_consumer *consumer;
     struct registry *registry;
     struct held held;
+    struct resume *resume; /* may be NULL */
+    bool replaces_failed;  /* the last consumer failed, perhaps because a topic was recreated */
     char cluster[CLUSTER_ID_SIZE];
     uint64_t generation; /* of the consumer; see replay_int.h */
     enum intake intake;
@@ -274,9 +278,33 @@ static void revoked(void *opaque, const char *topic, int32_t partition, bool los
 
 static int64_t start_offset(void *opaque, const char *topic, int32_t partition)
 {
-    const struct pool *p = ((struct ingest *)opaque)->pool;
-    return replay_start(p->replay, topic, partition,
-                        config_first_source(p->cfg, span_of(topic)) != NULL);
+    struct ingest *in = opaque;
+    const struct pool *p = in->pool;
+    int64_t offset = replay_start(p->replay, topic, partition,
+                                  config_first_source(p->cfg, span_of(topic)) != NULL);
+    return offset >= 0 ? offset : resume_start(in->resume, topic, partition);
+}
+
+/* False, after a pause, if the consumer may not be opened yet. Kafka lets an operator set a group's
+ * offsets only while it has no members, so a doubt keeps the pod from all its topics. */
+static bool find_starts(struct ingest *in)
+{
+    struct pool *p = in->pool;
+    if (in->replaces_failed || broker_cluster_is_mock(in->cluster))
+        return true;
+    resume_free(in->resume);
+    in->resume = NULL;
+    enum resume_result result = resume_open(p->cfg, p->broker, &in->resume);
+    if (result == RESUME_READY)
+        return true;
+    atomic_store(&p->ingest_ready, result == RESUME_IN_DOUBT);
+    int64_t pause_us = result == RESUME_IN_DOUBT ? DOUBT_AGAIN_MS * CLOCK_MS : CLOCK_SECOND;
+    int64_t deadline_us = clock_deadline_us(pause_us);
+    while (!atomic_load(&p->stopping) && clock_mono_us() < deadline_us) {
+        broker_producer_poll(p->producer, 0);
+        pool_sleep_until(p, pool_wakes(p), clock_deadline_us(POLL_MS * CLOCK_MS));
+    }
+    return false;
 }
 
 /* False after five seconds, so that the cluster is looked up again. A pod that waits for an operator
@@ -322,7 +350,7 @@ static bool open_consumer(struct ingest *in)
     while (!atomic_load(&p->stopping)) {
         enum broker_result result =
             broker_cluster_id(p->broker, 1000, in->cluster, sizeof(in->cluster), &error);
-        if (result == BROKER_OK && !await_generation(in))
+        if (result == BROKER_OK && (!await_generation(in) || !find_starts(in)))
             continue;
         if (result == BROKER_OK)
             result = broker_consumer_open(p->broker, &options, &in->consumer, &error);
@@ -410,7 +438,8 @@ void *ingest_run(void *pool)
         held_drop(&in.held, NULL, 0);
         if (atomic_load(&p->stopping))
             break;
-        if (broker_consumer_failed(in.consumer))
+        in.replaces_failed = broker_consumer_failed(in.consumer);
+        if (in.replaces_failed)
             log_event(LOG_ERROR, "ingest.consumer_failed");
         else if (cannot_store(&in))
             log_event(
@@ -421,6 +450,7 @@ void *ingest_run(void *pool)
     }
     if (in.consumer != NULL)
         finish(&in);
+    resume_free(in.resume);
     registry_free(in.registry);
     queue_close(p->records);
     return NULL;

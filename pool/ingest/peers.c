@@ -12,13 +12,28 @@
 
 /* A waiting event is offered many times a second, until its partition goes to another pod. */
 #define PAUSE_ENDS_US (10 * CLOCK_SECOND)
-#define PAUSE_CAUSE "an event has a decimal, date or time of Kafka Connect"
+
+/* Why an event waits. */
+enum pause { PAUSE_NONE, PAUSE_CONNECT_TYPES, PAUSE_ORDER, PAUSE_HANDLER };
+static const struct {
+    const char *needs, *cause, *fix;
+} pauses[] = {
+    [PAUSE_CONNECT_TYPES] = {"connect_types",
+                             "an event has a decimal, date or time of Kafka Connect",
+                             "set connect_types = all, or none if the task decodes them"},
+    [PAUSE_ORDER] = {"a choice of order",
+                     "its handler would execute the events of one key in parallel",
+                     "give the handler ordered = true and key_by, or the source ordered = false"},
+    /* Usual while an application starts, so it is not logged. */
+    [PAUSE_HANDLER] = {"its handler", "no pod or worker has declared that handler", NULL},
+};
 
 /* What one of this pod's sources has seen since the pod started, for `holdfast doctor`. */
 struct source_counts {
     int64_t read, selected, unconverted, unordered;
     int64_t pending_since_us, pending_us; /* when it began to wait for schemas, and last did */
-    int64_t paused_us;                    /* when an event last waited for connect_types */
+    int64_t paused_us;                    /* when an event last waited */
+    enum pause pause;
 };
 
 struct peers {
@@ -29,6 +44,7 @@ struct peers {
     struct lock lock;
     struct arena *arena;
     const struct json_value *others; /* [{digest, sources, applies}] */
+    const struct json_value *handlers; /* see source_handlers() in SQL */
     struct config adopted;           /* only its sources are set */
     int64_t until_us;
     bool registered, admitted, logged_wait;
@@ -123,6 +139,8 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
             json_put_integer(b, item, "format", source.format);
         if (source.first_only)
             json_put_bool(b, item, "first_only", true);
+        if (source.ordered && source.action == ACTION_START && !for_digest)
+            json_put_bool(b, item, "needs_order", true);
         json_put_integer(b, item, "action", source.action);
         json_put_integer(b, item, "outcome", source.outcome);
         json_put_integer(b, item, "keep_ms", source.keep_ms);
@@ -173,6 +191,7 @@ static bool decode_source(const struct json_value *item, struct arena *arena,
         return false;
     ret->max_attempts = 0;
     ret->first_only = json_bool(json_get(item, "first_only"));
+    ret->ordered = json_bool(json_get(item, "needs_order"));
     ret->action = (enum config_source_action)action;
     ret->outcome = outcome == COMPLETES_FAILED ? COMPLETES_FAILED : COMPLETES_SUCCEEDED;
     if (!decode_extended(item, arena, ret))
@@ -253,12 +272,12 @@ static struct json_node *encode_paused(struct peers *peers, struct json_builder 
     const struct config *cfg = peers->cfg;
     struct json_node *list = json_new_array(b);
     for (const struct config_waiting_source *w = cfg->waiting_sources; w != NULL; w = w->next)
-        add_paused(b, list, w->name, w->topic, "start_time", w->cause);
+        add_paused(b, list, w->name, w->topic, w->needs, w->cause);
     LOCK_SCOPE(&peers->lock);
     for (size_t i = 0; i < cfg->n_sources; i++)
         if (is_paused(&peers->counts[i]))
-            add_paused(b, list, cfg->sources[i].name, cfg->sources[i].topic, "connect_types",
-                       PAUSE_CAUSE);
+            add_paused(b, list, cfg->sources[i].name, cfg->sources[i].topic,
+                       pauses[peers->counts[i].pause].needs, pauses[peers->counts[i].pause].cause);
     return list;
 }
 
@@ -343,6 +362,7 @@ bool peers_update(struct peers *peers, struct span reply, int64_t until_us)
     peers->arena = arena;
     arena = previous;
     peers->others = others;
+    peers->handlers = json_get(document, "source_handlers");
     peers->adopted = adopted;
     peers->until_us = until_us;
     peers->registered = true;
@@ -396,22 +416,39 @@ static void count_event(struct source_counts *c, const struct config_topic_sourc
                      "decimals arrive as base64, or times as numbers; set connect_types = all"));
 }
 
-/* Whether a request must wait for connect_types. Needs: lock. */
+/* `request` may be NULL. Needs: lock. */
+static enum pause pause_of(const struct peers *peers, const struct source_request *request)
+{
+    if (request != NULL && request->needs_connect_types)
+        return PAUSE_CONNECT_TYPES;
+    if (request == NULL || !request->needs_order)
+        return PAUSE_NONE;
+    const struct json_value *keeps_order = json_get_span(peers->handlers, request->message.handler);
+    if (keeps_order == NULL)
+        return PAUSE_HANDLER;
+    return json_bool(keeps_order) ? PAUSE_NONE : PAUSE_ORDER;
+}
+
+/* Whether a request must wait. Needs: lock. */
 static bool note_pauses(struct peers *peers, const struct source_requests *requests)
 {
     for (size_t i = 0; i < peers->cfg->n_sources; i++) {
         const char *name = peers->cfg->sources[i].name;
+        struct source_counts *counts = &peers->counts[i];
         const struct source_request *request = source_request_of(requests, name);
-        if (request == NULL || !request->needs_connect_types)
+        enum pause pause = pause_of(peers, request);
+        if (request != NULL && pause == PAUSE_NONE && counts->pause != PAUSE_CONNECT_TYPES)
+            counts->paused_us = 0; /* the handler has changed, for all partitions */
+        if (pause == PAUSE_NONE)
             continue;
-        if (!is_paused(&peers->counts[i]))
+        if ((!is_paused(counts) || counts->pause != pause) && pauses[pause].fix != NULL)
             log_event(LOG_ERROR, "source.paused", LOG_TEXT("source", name),
-                      LOG_TEXT("detail", PAUSE_CAUSE),
-                      LOG_TEXT("fix", "set connect_types = all, or none if the task decodes them"));
-        peers->counts[i].paused_us = clock_mono_us();
+                      LOG_TEXT("detail", pauses[pause].cause), LOG_TEXT("fix", pauses[pause].fix));
+        counts->pause = pause;
+        counts->paused_us = clock_mono_us();
     }
     for (const struct source_request *r = requests->first; r != NULL; r = r->next)
-        if (r->needs_connect_types)
+        if (pause_of(peers, r) != PAUSE_NONE)
             return true;
     return false;
 }

@@ -23,7 +23,7 @@ bool peers_update(struct peers *peers, struct span reply, int64_t until_us);
  * new pods then no longer wait for it. Always true without sources. Thread: any. */
 bool peers_allow_reading(struct peers *peers);
 /* As format_convert() and source_decode(), with this pod's sources first and then those of the
- * others. False: the event waits for a schema or for connect_types, so call again later.
+ * others. False: the event waits for a schema or for a choice, so call again later.
  * Thread: that of `schemas`. */
 MUST_CHECK bool peers_decode(struct peers *peers, const struct schema_lookup *schemas,
                              const struct raw_record *record, struct arena *arena,

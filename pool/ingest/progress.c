@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/problems.h"
 #include "broker/losses.h"
 #include "broker/sampler.h"
 #include "fence/calls/documents.h"
@@ -25,6 +26,7 @@ struct progress {
     struct arena *arena;
     const char *topics[INGEST_TOPICS_MAX];
     struct span routes[INGEST_TOPICS_MAX]; /* JSON arrays, or null */
+    bool is_missing[INGEST_TOPICS_MAX];    /* already logged */
     size_t topic_count;
     struct broker_sampler *sampler;
     int64_t started_us, reported_us, sample_us;
@@ -149,6 +151,7 @@ static struct json_node *describe_positions(const struct progress *progress,
             json_put_integer(b, item, "partition", end->partition);
             json_put_integer(b, item, "end", end->end);
             json_put_integer(b, item, "position", end->position);
+            put_known(b, item, "committed", end->committed);
             json_push(b, positions, item);
         }
     }
@@ -182,6 +185,24 @@ static void log_forced(const struct json_value *document, struct arena *arena)
     }
 }
 
+static void note_missing_topics(struct progress *progress, const struct broker_topic_ends *sample)
+{
+    static const char detail[] = "Kafka has no topic of this name";
+    for (size_t i = 0; i < progress->topic_count; i++) {
+        const char *topic = progress->topics[i];
+        bool is_missing = sample[i].count == 0;
+        if (is_missing && !progress->is_missing[i])
+            log_event(LOG_WARN, "kafka.topic_missing", LOG_TEXT("topic", topic),
+                      LOG_TEXT("detail", detail));
+        else if (is_missing)
+            problem_note("kafka.topic_missing", LOG_TEXT("topic", topic), LOG_TEXT("detail", detail));
+        else if (progress->is_missing[i] && sample[i].count > 0)
+            problem_end("kafka.topic_missing", topic);
+        if (sample[i].count >= 0)
+            progress->is_missing[i] = is_missing;
+    }
+}
+
 void progress_report(struct progress *progress, struct fence *fence)
 {
     const struct pool *p = progress->pool;
@@ -209,6 +230,7 @@ void progress_report(struct progress *progress, struct fence *fence)
     }
     if (is_new) {
         progress->sample_us = sample_us;
+        note_missing_topics(progress, sample);
         json_put_integer(b, report, "at_ms",
                          (pool_database_now_us(p) - (clock_mono_us() - sample_us)) / CLOCK_MS);
     }

@@ -209,6 +209,7 @@ static struct source_request *make_request(const struct config_topic_source *sou
         digest_unconverted(source, &e, &r->message);
     r->needs_connect_types = source->connect_types == CONNECT_ASK && e.readable &&
                              json_bool(json_get(e.metadata, "unconverted"));
+    r->needs_order = r->accepted && source->ordered && source->action == ACTION_START;
     if (source->first_only)
         r->message.input_digest = SPAN_NULL;
     /* Each dedup_key runs the task ID again. Stored digests lack this field. */

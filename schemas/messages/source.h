@@ -15,6 +15,7 @@ struct source_request {
     const char *source; /* its name */
     bool fan_out;
     bool needs_connect_types; /* the event must wait until the source has that option */
+    bool needs_order;         /* the event must wait unless its handler keeps an order */
     bool accepted;            /* `message` is set; otherwise `reject`, which has no task */
     struct message message;
     struct reject reject;

@@ -35,7 +35,7 @@ def start_pods(site):
         f"[tool.pay]\nkind = http\ncapability = none\nurl = {site.remote().url}/pay\nallow_private = true\n"
         f"timeout_ms = 25000\n{STALL_TOLERANT}"
         f"[source.changes]\ntopic = {site.topic('changes')}\nhandler = keyed\ntask_id = position\n"
-        f"[source.imports]\ntopic = {site.topic('imports')}\nhandler = limited\ntask_id = /id\n"
+        f"[source.imports]\ntopic = {site.topic('imports')}\nhandler = limited\ntask_id = /id\nordered = false\n"
         + "".join(
             f"[handler.{name}]\nkind = exec\ncommand = {command}\nprocesses = 1\n{more}\n"
             for name, more in HANDLERS.items()

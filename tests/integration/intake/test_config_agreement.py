@@ -18,6 +18,7 @@ command = echo 1
 [source.{0}]
 topic = {1}
 handler = {0}
+ordered = false
 task_id = /id
 task_id_prefix = {0}-
 filter = /type

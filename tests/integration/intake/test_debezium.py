@@ -27,6 +27,7 @@ topic = {prefix}public.orders
 format = avro
 connect_types = none
 handler = echo
+ordered = false
 task_id = key:/id
 task_id_prefix = row-
 filter = /op
@@ -36,11 +37,13 @@ topic = {prefix}public.orders
 format = avro
 connect_types = none
 handler = echo
+ordered = false
 [source.bills]
 topic = {prefix}bills
 format = avro
 connect_types = none
 handler = echo
+ordered = false
 task_id = /id
 """
 pytestmark = [

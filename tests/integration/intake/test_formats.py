@@ -43,6 +43,7 @@ timeout_ms = 2000
 topic = {prefix}keyed
 format = avro
 handler = echo
+ordered = false
 task_id = key:/id
 task_id_prefix = key-
 filter = /status
@@ -51,12 +52,14 @@ filter_value = PAID
 topic = {prefix}keyed
 format = avro
 handler = echo
+ordered = false
 filter = /status
 filter_value = REFUNDED
 [source.events]
 topic = {prefix}events
 format = avro
 handler = echo
+ordered = false
 task_id = /id
 [source.settled]
 topic = {prefix}settled
@@ -68,6 +71,7 @@ event_key = key
 topic = {prefix}raw
 format = bytes
 handler = echo
+ordered = false
 task_id = header:id
 task_id_prefix = raw-
 [worker.app]

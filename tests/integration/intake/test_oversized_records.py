@@ -70,7 +70,7 @@ def test_doctor_warns_of_a_source_topic_that_can_be_cut_back(house):
     house.create_topics("orders")
     house.set_topic("orders", "unclean.leader.election.enable", "true")
     house.config = house.write_config(
-        f"[source.orders]\ntopic = {house.topic('orders')}\nhandler = plan\ntask_id = key"
+        f"[source.orders]\ntopic = {house.topic('orders')}\nhandler = plan\nordered = false\ntask_id = key"
     )
     results = {check["check"]: check["result"] for check in house.doctor_checks(dsn=house.boss_dsn)}
     assert results[f"election {house.topic('orders')}"] == "warn"

@@ -1,13 +1,15 @@
 """Sources that wait for an option, because holdfast cannot know which value is right."""
 
 import json
+from contextlib import closing
 from datetime import UTC, datetime
 
 import pytest
+from confluent_kafka import Consumer, TopicPartition
 
 from tests.lib.stack import wait_until
 
-SOURCE = "[source.orders]\ntopic = {topic}\nhandler = job\ntask_id = /id\n"
+SOURCE = "[source.orders]\ntopic = {topic}\nhandler = job\ntask_id = /id\nordered = false\n"
 HANDLER = "[handler.job]\nkind = command\ncommand = true\n"
 DECIMAL = {"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}
 
@@ -87,3 +89,70 @@ def test_events_after_the_first_declaration_are_no_history(site):
     site.produce("orders", "k", {"id": "later"})
     start(site)
     site.await_run("later", "succeeded")
+
+
+def test_a_source_waits_until_its_handler_keeps_an_order(site):
+    source = SOURCE.format(topic=site.topic("orders")).replace("ordered = false", "start_time = 2020-01-01T00:00:00Z")
+    site.start_pod(HANDLER + source)
+    assert "or ordered = false in [source.orders]" in site.holdfast("config", "check").stderr
+    site.produce("orders", "k", {"id": "change"})
+    status = await_finding(site, "Source orders needs a choice of order")
+    assert "ordered = true" in status and "ordered = false" in status and not inputs(site)
+    site.end_pods()
+    site.start_pod(f"{HANDLER}ordered = true\nkey_by = key\n{source}")
+    site.await_run("change", "succeeded")
+    assert "ordered = false" not in site.holdfast("config", "check").stderr
+
+
+def read_two_events(site):
+    """The source skips the first, which a later configuration would select."""
+    start(site, "start_time = 2020-01-01T00:00:00Z\nfilter = /id\nfilter_value = read\n")
+    for name in "skipped", "read":
+        site.produce("orders", "k", {"id": name}, partition=0)
+    site.until(f"sum(committed) = 2 FROM @schema@.intake_positions WHERE topic = '{site.topic('orders')}'")
+    site.end_pods()
+
+
+def set_offset(site, group, offset):
+    with closing(Consumer({"bootstrap.servers": site.bootstrap, "group.id": group})) as consumer:
+        consumer.commit(offsets=[TopicPartition(site.topic("orders"), 0, offset)], asynchronous=False)
+
+
+@pytest.mark.full_cases("in doubt")
+@pytest.mark.parametrize("position", ["fits", "in doubt"])
+def test_a_group_without_offsets_starts_at_the_position_of_the_database(site, position):
+    read_two_events(site)
+    site.produce("orders", "k", {"id": "new"}, partition=0)
+    if position == "in doubt":
+        site.db.sql("UPDATE @schema@.intake_positions SET committed = 7 WHERE committed = 2")
+    group = f"{site.prefix}pods"
+    site.admin.delete_consumer_groups([group])[group].result(60)
+    start(site)
+    if position == "in doubt":
+        assert site.topic("orders") in await_finding(site, "cannot tell where to go on")
+        assert list(inputs(site)) == ["read"]
+        set_offset(site, group, 2)
+    site.await_run("new", "succeeded")
+    assert sorted(inputs(site)) == ["new", "read"]
+
+
+@pytest.mark.full
+def test_an_added_source_waits_until_it_can_get_the_events_since_its_start_time(site):
+    read_two_events(site)
+    first = "filter = /id\nfilter_value = read\n"
+    added = SOURCE.format(topic=site.topic("orders")).replace("source.orders", "source.added")
+    start(site, f"{first}{added}task_id_prefix = added-\nstart_time = 2020-01-01T00:00:00Z\n")
+    assert "set the offsets" in await_finding(site, "Source added needs another start_time")
+    site.end_pods()
+    set_offset(site, f"{site.prefix}pods", 0)
+    start(site, f"{first}{added}task_id_prefix = added-\nstart_time = 2020-01-01T00:00:00Z\n")
+    site.await_run("added-skipped", "succeeded")
+    assert sorted(inputs(site)) == ["added-skipped", "read"]
+
+
+@pytest.mark.full
+def test_a_missing_topic_is_a_finding_until_it_exists(site):
+    site.start_pod(HANDLER + SOURCE.format(topic=site.topic("typo")))
+    assert site.topic("typo") in wait_until(lambda: "does not exist" in (s := site.cli("status")) and s, 180, "a finding")
+    site.create_topics("typo")
+    wait_until(lambda: "does not exist" not in site.cli("status"), 60, "the finding ends")

@@ -64,6 +64,7 @@ processes = 1
 [source.paid]
 topic = shop.orders
 handler = echo
+ordered = false
 task_id = key
 task_id_prefix = paid-
 dedup_key = header:ce_id
@@ -72,9 +73,11 @@ filter_value = order.paid
 [source.clicks]
 topic = {prefix}clicks
 handler = echo
+ordered = false
 [source.absent]
 topic = {prefix}not-created-yet
 handler = echo
+ordered = false
 """
 
 

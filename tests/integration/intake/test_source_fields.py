@@ -16,6 +16,7 @@ control_tenants = {p}acme=acme, {p}globex-control=globex
 [source.orders]
 topic = {p}orders
 handler = job
+ordered = false
 task_id = /id
 tenant_from = /shop
 allowed_tenants = acme, globex
@@ -207,7 +208,7 @@ def test_check_order_submits_nothing_if_the_order_is_unknown(site):
     submit(*task, "account", "--wait")
 
 
-SOURCE = "[source.s]\ntopic = t\nhandler = plan\n"
+SOURCE = "[source.s]\ntopic = t\nhandler = plan\nordered = false\n"
 
 
 @pytest.mark.parametrize(

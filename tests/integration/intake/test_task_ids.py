@@ -10,16 +10,19 @@ CONFIG = """\
 [source.orders]
 topic = {p}orders
 handler = job
+ordered = false
 task_id = /id
 [source.visits]
 topic = {p}visits
 handler = job
+ordered = false
 task_id = /id
 task_id_prefix = visit-
 first_only = true
 [source.payments]
 topic = {p}payments
 handler = job
+ordered = false
 task_id = /id
 task_id_prefix = pay-
 dedup_key = /event

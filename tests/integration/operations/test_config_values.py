@@ -8,7 +8,7 @@ from tests.lib.deployment import execute
 
 TOOL = "[tool.t]\nurl = http://127.0.0.1:1/\n"
 HANDLER = "[handler.h]\nkind = exec\ncommand = cat\nschedule = @daily\nschedule_name = h\n"
-SOURCE = HANDLER + "[source.s]\ntopic = t\nhandler = h\nfilter = /kind\n"
+SOURCE = HANDLER + "[source.s]\ntopic = t\nhandler = h\nordered = false\nfilter = /kind\n"
 
 
 @pytest.fixture

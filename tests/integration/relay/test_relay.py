@@ -397,6 +397,7 @@ def test_a_result_topic_that_nobody_can_read_is_waited_for(careless):
     wait_until(lambda: pod.events("relay.results_hidden"), 60, "it says so")
     told = pod.events("relay.results_hidden")[0]
     assert (told["topic"], told["partition"], told["offset"]) == (hanging.topic, 1, hanging.offset)
+    assert not pod.events("relay.transaction_hangs")  # the brokers allow a transaction 15 minutes
     assert outbox(house) == expected, "nothing is touched"
     hanging.abort()
     drained(house)
@@ -558,6 +559,19 @@ def test_after_a_start_of_the_server_claims_wait_for_the_relay(house, postgres):
     pod.signal(signal.SIGCONT)
     wait_until(lambda: house.db.acquire("test/1", other.run_id)[0].outcome == "acquired", 60, "compared again")
     drained(house)
+    pod.stop()
+
+
+@pytest.mark.full
+def test_retention_does_not_count_on_a_compacted_topic(house):
+    house.set_topic("results", "retention.ms", "3600000")
+    house.set_topic("results", "cleanup.policy", "compact")
+    runs(house, 2)
+    expected = outbox(house)
+    house.db.sql("UPDATE @schema@.outbox_events SET at = at - interval '2 hours'")
+    pod = house.pod(ONLY_RELAY, QUICK)
+    drained(house)
+    published(house, expected)
     pod.stop()
 
 

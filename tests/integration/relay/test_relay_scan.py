@@ -86,6 +86,19 @@ def test_a_takeover_reads_only_what_follows_the_bookmark(house):
 
 
 @pytest.mark.full
+def test_a_shard_starts_without_a_bookmark_that_it_cannot_read(house):
+    runs(house, 4)
+    expected = settle(house)
+    finish(house)
+    expected |= outbox(house)
+    die_after_commit(house)
+    house.db.sql("ALTER TABLE @schema@.relay_positions RENAME bookmark_cluster TO damaged")
+    scan = take_over(house)
+    assert (scan["from_bookmark"], scan["found_in_kafka"]) == (False, 2)
+    published(house, expected)
+
+
+@pytest.mark.full
 def test_an_idle_shard_moves_its_bookmark_past_the_records_of_others(house):
     finish(house)
     pod = house.pod(ONLY_RELAY, QUICK)
@@ -347,3 +360,23 @@ def test_an_identity_without_its_messages_deletes_nothing_on_a_compacted_topic(h
     forge_identity(house, ROUTE, topic="relay." + house.topic("orders"))
     assert take_over(house, ROUTE)["found_in_kafka"] == 1
     assert values(house, "orders", 3) == [b"first", b"second", b"third"]
+
+
+@pytest.mark.full
+def test_a_transaction_hangs_once_it_has_outlasted_the_brokers_longest(build, postgres, tmp_path):
+    settings = {"transaction.max.timeout.ms": 12000, "transaction.partition.verification.enable": "false"}
+    with Kafka(heap="300m", settings=settings) as kafka, Installation(build, postgres, kafka, tmp_path) as house:
+        finish(house)
+        settle(house)
+        hanging = HangingTransaction(house.kafka.bootstrap, house.topic("results"), 0, "somebody")
+        pod = house.pod(ONLY_RELAY, "[relay]\nlanes = 1\ntransaction_timeout_ms = 3000")
+
+        def publish():
+            finish(house)
+            drained(house)
+            return pod.events("relay.transaction_hangs")
+
+        [told] = wait_until(publish, 120, "the transaction is reported as hanging")
+        assert told["detail"].endswith(f"--partition 0 --start-offset {hanging.offset}")
+        assert pod.events("relay.result_unreadable")[0]["at"] < told["at"]
+        pod.stop()

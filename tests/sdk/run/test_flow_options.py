@@ -27,6 +27,7 @@ def site(new_site, request, tmp_path_factory):
             "source.p.topic": made.topic("products"),
             "source.p.handler": "offsets",
             "source.p.task_id": "/id",
+            "source.p.ordered": "false",
         }
         made.start().await_events("pod.running", PATIENCE)
         made.until("count(*) = 5 FROM @schema@.flow_policies")

@@ -80,7 +80,7 @@ def shop(new_site, request, kafka, tmp_path_factory):
                 made.settings[f"key.{key}.file"] = folder / key
             for name in "book", "describe", "typed", "every", "raw":
                 options = {"topic": made.topic(name), "format": "avro", "task_id": "key", "task_id_prefix": f"{name}-"}
-                options |= {"handler": name, "connect_types": "all"}
+                options |= {"handler": name, "connect_types": "all", "ordered": "false"}
                 if name == "raw":
                     options |= {"handler": "typed", "connect_types": "warn"}
                 made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}

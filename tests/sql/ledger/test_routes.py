@@ -77,6 +77,23 @@ def test_a_route_outlives_its_configuration_until_it_is_empty(db):
     assert waiting(db) == [("again", "run.started", "acme")]
 
 
+def test_a_route_stops_at_a_withheld_event(db):
+    declare(db, acme="tenant:acme")
+    for task in "first", "withheld", "later":
+        start(db, task, tenant="acme")
+    db.sql("UPDATE @schema@.outbox_events SET at = at - interval '2 hours' WHERE task_id = 'withheld'")
+    shard = db.one("SELECT shard FROM @schema@.relay_routes")
+    epoch = db.one("SELECT epoch FROM @iface@.service_acquire(%s, 'a', 2000)", f"shard:{shard}")
+    db.sql("UPDATE @schema@.service_leases SET expires_at = 'infinity'")
+
+    def read(max_age_ms):
+        query = "SELECT task_id FROM @iface@.events_read(ARRAY[%s::integer], 'a', ARRAY[%s::bigint], '{0}', '{9}', %s)"
+        return [row.task_id for row in db.sql(query, shard, epoch, max_age_ms)]
+
+    assert read(3_600_000) == ["first"]
+    assert read(86_400_000) == read(None) == ["first", "withheld", "later"]
+
+
 def test_only_an_existing_route_has_a_lease(db):
     declare(db, orders=None)
     acquire = (

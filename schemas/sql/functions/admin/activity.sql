@@ -134,6 +134,8 @@ BEGIN
     END;
     RETURN QUERY SELECT jsonb_build_object('others', @schema@.other_sources(p_query ->> 'pod'))
         || jsonb_strip_nulls(jsonb_build_object('schedule_errors', nullif(@schema@.declare_schedules(p_query), '{}')))
+        || CASE WHEN p_query #> '{config,sources}' IS NULL THEN '{}'
+                ELSE jsonb_strip_nulls(jsonb_build_object('source_handlers', @schema@.source_handlers())) END
         || @schema@.note_availability(t, p_query)
         || CASE WHEN p_query ? 'expects' THEN jsonb_build_object(
                'undeclared', @schema@.undeclared(p_query -> 'expects'),

@@ -16,6 +16,23 @@ BEGIN
          ORDER BY 1));
 END $$;
 
+-- source_handlers() → {handler: whether it keeps the order of a key}
+--
+-- The declared handlers of the sources that need an order. Locks: none.
+CREATE OR REPLACE FUNCTION @schema@.source_handlers() RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT jsonb_object_agg(declared.name, EXISTS (
+                       SELECT FROM @schema@.flow_policies policy
+                        WHERE policy.handler = declared.name AND policy.enabled
+                          AND (policy.ordered OR policy.debounce IS NOT NULL)))
+              FROM @schema@.registry declared
+             WHERE declared.kind = 'handler' AND declared.name = ANY (ARRAY(
+                       SELECT source ->> 'handler'
+                         FROM @schema@.pod_reports p, jsonb_array_elements(p.config -> 'sources') source
+                        WHERE source @> '{"needs_order": true}')));
+END $$;
+
 -- config_differences() → [{setting, groups}]
 --
 -- The settings that differ between live pods. Each group lists the pods that share a value. A pod that lacks a handler or

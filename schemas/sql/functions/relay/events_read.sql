@@ -6,6 +6,7 @@
 -- still found. p_afters (NULL: none) spares scanning dead versions of deleted rows: nothing at or below it is shown, so it
 -- may only name what no open transaction can come before. p_max_age_ms (NULL: none): rows older than that are left
 -- out. Kafka no longer remembers whether they were published, so a person looks at them (relay_position counts them).
+-- A route stops at such a row instead, because a later message may have the same key.
 -- p_names_only: without bodies, for who only wants to know which events there are: of them there may be gigabytes.
 -- Otherwise a shard's rows end once their bodies reach 16 MiB.
 -- p_skip: the sequences of rows that the caller has published, and will delete later.
@@ -65,7 +66,12 @@ BEGIN
       JOIN @schema@.service_leases s ON s.name = 'shard:' || i.shard
      WHERE s.owner = p_owner AND s.epoch = i.epoch AND s.expires_at > clock_timestamp();
     FOR n IN 1 .. v_n LOOP
-        CONTINUE WHEN v_open AND n = ANY (v_held);
+        IF v_open AND n = ANY (v_held) THEN
+            IF p_shards[n] >= c.shards AND p_max_age_ms IS NOT NULL AND NOT p_names_only THEN
+                p_limits[n] := @schema@.events_before_withheld(p_shards[n], p_afters[n], v_oldest, p_limits[n], p_skip);
+            END IF;
+            CONTINUE;
+        END IF;
         item := n;
         outcome := CASE WHEN n = ANY (v_held) THEN 'gate_closed' ELSE 'not_holder' END;
         RETURN NEXT;
@@ -103,6 +109,19 @@ BEGIN
      WHERE v_open AND i.n = ANY (v_held);
 END
 $$;
+
+-- events_before_withheld: p_limit, or the number of the shard's next rows that precede one older than p_oldest.
+CREATE OR REPLACE FUNCTION @schema@.events_before_withheld(p_shard integer, p_after bigint, p_oldest timestamptz,
+    p_limit integer, p_skip bigint[]) RETURNS integer
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce((
+        SELECT min(next.n) - 1
+        FROM (SELECT row_number() OVER (ORDER BY e.seq) AS n, e.at FROM @schema@.outbox_events e
+              WHERE e.shard = p_shard AND e.seq > coalesce(p_after, 0) AND e.seq <> ALL (p_skip)
+              ORDER BY e.seq LIMIT p_limit) next
+        WHERE next.at < p_oldest), p_limit);
+END $$;
 
 -- oldest_writer() → bigint: every transaction before this one has ended, or can only put events behind those that are there.
 -- Usually the oldest that is open. One that stays open for long, of whatever application, counts only if it has written events:
