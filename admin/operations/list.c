@@ -27,7 +27,11 @@ const struct json_value *call_error_summary(struct admin *a, const struct json_v
     *ret_place = value_text(evidence, "failed_on");
     if (!json_is(evidence, JSON_OBJECT) && without_response(kind) == NULL)
         return NULL;
-    if (without_response(kind) != NULL)
+    if (json_is(json_get(row, "unlisted_state"), JSON_STRING))
+        detail = span_of(
+            arena_printf(a->arena, "its state %.*s is in neither state_succeeded nor state_failed",
+                         SPAN_ARG(json_write(json_get(row, "unlisted_state"), a->arena))));
+    else if (without_response(kind) != NULL)
         detail = span_of(without_response(kind));
     else if (json_integer(json_get(evidence, "status"), &code) && (code >= 300 || detail.n == 0))
         detail = span_of(arena_printf(a->arena, "HTTP %lld", (long long)code));

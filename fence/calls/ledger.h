@@ -150,6 +150,7 @@ struct ledger_unanswered {
     struct json_span evidence;
     bool at_work; // it said so: its key is not sent again before it was asked again
     struct span remote_id; // kept if the operation has none
+    struct span poll_url;  // replaces the operation's, unless null
 };
 MUST_CHECK enum outcome ledger_unanswered(struct fence *lane, const struct ledger_unanswered *items,
                                           size_t n, struct arena *arena);

@@ -70,6 +70,7 @@ static const struct db_param unanswered_params[] = {
     UNANSWERED("evidence", evidence),
     UNANSWERED("at_work", at_work),
     UNANSWERED("remote_ids", remote_id),
+    UNANSWERED("poll_urls", poll_url),
 };
 struct unanswered_out {
     int32_t item;

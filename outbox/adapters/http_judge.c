@@ -10,7 +10,7 @@
 #include "base/transit.h"
 #include "outbox/adapters/http_response_int.h"
 
-enum { REPLAYED_AGAIN_MS = 24 * 3600 * 1000, POLL_URL_MAX_BYTES = 16 * 1024 };
+enum { REPLAYED_AGAIN_MS = 24 * 3600 * 1000 };
 
 static void judge_refusal(struct dispatch *d, const struct http_answer *answer,
                           const struct json_value *body)
@@ -154,42 +154,12 @@ static void add_result_headers(struct dispatch *d, const struct http_answer *ans
     }
 }
 
-// The query carries the tool's credential, so a service must not direct it to another origin.
-static void keep_poll_url(struct dispatch *d, const struct http_answer *answer)
-{
-    const char *header = d->declared->poll_header;
-    if (span_of(header).n == 0) {
-        return;
-    }
-    struct span value = http_answer_header(answer, header);
-    struct text escaped CLEANUP(text_free) = TEXT_EMPTY;
-    for (size_t i = 0; i < value.n; i++) {
-        unsigned char c = (unsigned char)value.p[i];
-        if (c > ' ' && c < 0x7f) {
-            text_add_char(&escaped, (char)c);
-        } else {
-            text_addf(&escaped, "%%%02X", c);
-        }
-    }
-    struct span url = value.n > 0 ? span_of(http_url_on_origin(d->url, escaped.p, d->arena)) : SPAN_NULL;
-    if (url.n > 0 && url.n <= POLL_URL_MAX_BYTES) {
-        d->poll_url = url;
-        return;
-    }
-    const char *problem = value.n == 0 ? "is missing"
-                          : url.n == 0 ? "is not a URL with the scheme, host and port of the tool's url"
-                                       : "is longer than 16 KiB";
-    const char *detail = arena_printf(d->arena, "%s (poll_header) %s", header, problem);
-    d->evidence = evidence_with(d->evidence, "detail", span_of(detail), d->arena);
-}
-
 // A service may wrap the resource as it does for a status query.
-static enum resource_state state_in(const struct config_tool *tool, const struct json_value *body,
-                                    struct arena *arena)
+static const struct json_value *resource_in(const struct config_tool *tool,
+                                            const struct json_value *body, struct arena *arena)
 {
-    enum resource_state state =
-        resource_state_of(tool, json_pointer(body, span_of(tool->query_found), NULL), arena);
-    return state != STATE_MISSING ? state : resource_state_of(tool, body, arena);
+    const struct json_value *wrapped = json_pointer(body, span_of(tool->query_found), NULL);
+    return resource_state_of(tool, wrapped, arena) != STATE_MISSING ? wrapped : body;
 }
 
 // Whatever `response` is, a body that was not parsed may hold a failed state.
@@ -208,7 +178,8 @@ static void judge_2xx(struct dispatch *d, const struct http_answer *answer, stru
     bool in_progress = is_in_progress(tool, answer->status);
     const struct json_value *body =
         in_progress || span_of(tool->state).n > 0 ? http_body_json(answer, d->arena) : NULL;
-    enum resource_state state = body != NULL ? state_in(tool, body, d->arena) : STATE_MISSING;
+    const struct json_value *resource = body != NULL ? resource_in(tool, body, d->arena) : NULL;
+    enum resource_state state = resource_state_of(tool, resource, d->arena);
     bool names_job = span_of(tool->poll_header).n > 0 &&
                      http_answer_header(answer, tool->poll_header).n > 0;
     if (state == STATE_SUCCEEDED || (state == STATE_MISSING && !in_progress && !names_job)) {
@@ -224,7 +195,10 @@ static void judge_2xx(struct dispatch *d, const struct http_answer *answer, stru
         judge_refusal(d, answer, body);
         d->for_key = is_replayed(answer, tool);
     } else {
-        keep_poll_url(d, answer);
+        d->poll_url = http_poll_url(tool, d->url, answer, &d->evidence, d->arena);
+        if (state == STATE_RUNNING) {
+            d->evidence = evidence_with_state(d->evidence, d->outbox, tool, resource, d->arena);
+        }
         judge_accepted(d, http_retry_after_ms(answer));
     }
 }

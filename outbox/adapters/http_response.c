@@ -3,6 +3,11 @@
 #include <ctype.h>
 #include <strings.h>
 
+#include "base/text.h"
+#include "schemas/protect/mask.h"
+
+enum { POLL_URL_MAX_BYTES = 16 * 1024, STATE_MAX_BYTES = 64 };
+
 const struct json_value *http_body_json(const struct http_answer *answer, struct arena *arena)
 {
     const struct json_limits any_number = {.any_number = true};
@@ -62,17 +67,65 @@ struct reading http_read_body(const struct config_tool *tool, const struct http_
                       http_is_plain_text(answer), arena);
 }
 
-enum resource_state resource_state_of(const struct config_tool *tool,
-                                      const struct json_value *resource, struct arena *arena)
+static struct span state_text(const struct config_tool *tool, const struct json_value *resource,
+                              struct arena *arena)
 {
     struct span pointer = span_of(tool->state);
     const struct json_value *value = pointer.n > 0 ? json_pointer(resource, pointer, NULL) : NULL;
     if (value == NULL)
+        return SPAN_NULL;
+    return json_is(value, JSON_STRING) ? json_text(value) : json_write(value, arena);
+}
+
+enum resource_state resource_state_of(const struct config_tool *tool,
+                                      const struct json_value *resource, struct arena *arena)
+{
+    struct span state = state_text(tool, resource, arena);
+    if (span_is_null(state))
         return STATE_MISSING;
-    struct span state = json_is(value, JSON_STRING) ? json_text(value) : json_write(value, arena);
     return judge_is_listed(tool->state_succeeded, state) ? STATE_SUCCEEDED
            : judge_is_listed(tool->state_failed, state)  ? STATE_FAILED
                                                          : STATE_RUNNING;
+}
+
+struct span evidence_with_state(struct span evidence, const struct outbox *outbox,
+                                const struct config_tool *tool, const struct json_value *resource,
+                                struct arena *arena)
+{
+    struct span state = state_text(tool, resource, arena);
+    bool is_private =
+        outbox == NULL || outbox->config->n_keys > 0 || mask_is_on(outbox->config, tool);
+    return is_private || state.n > STATE_MAX_BYTES
+               ? evidence
+               : evidence_with(evidence, "unlisted_state", state, arena);
+}
+
+// The query carries the tool's credential, so a service must not direct it to another origin.
+struct span http_poll_url(const struct config_tool *tool, const char *base,
+                          const struct http_answer *answer, struct span *evidence,
+                          struct arena *arena)
+{
+    const char *header = tool->poll_header;
+    if (span_of(header).n == 0)
+        return SPAN_NULL;
+    struct span value = http_answer_header(answer, header);
+    struct text escaped CLEANUP(text_free) = TEXT_EMPTY;
+    for (size_t i = 0; i < value.n; i++) {
+        unsigned char c = (unsigned char)value.p[i];
+        if (c > ' ' && c < 0x7f)
+            text_add_char(&escaped, (char)c);
+        else
+            text_addf(&escaped, "%%%02X", c);
+    }
+    struct span url = value.n > 0 ? span_of(http_url_on_origin(base, escaped.p, arena)) : SPAN_NULL;
+    if (url.n > 0 && url.n <= POLL_URL_MAX_BYTES)
+        return url;
+    const char *problem = value.n == 0 ? "is missing"
+                          : url.n == 0 ? "is not a URL with the scheme, host and port of the tool's url"
+                                       : "is longer than 16 KiB";
+    const char *detail = arena_printf(arena, "%s (poll_header) %s", header, problem);
+    *evidence = evidence_with(*evidence, "detail", span_of(detail), arena);
+    return SPAN_NULL;
 }
 
 bool http_has_result_headers(const struct config_tool *tool)

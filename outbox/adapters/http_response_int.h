@@ -26,6 +26,18 @@ enum resource_state { STATE_MISSING, STATE_SUCCEEDED, STATE_FAILED, STATE_RUNNIN
 enum resource_state resource_state_of(const struct config_tool *tool,
                                       const struct json_value *resource, struct arena *arena);
 
+// Adds the resource's state for `show` and the findings, unless responses are masked or encrypted.
+// Without an outbox, it adds nothing.
+struct span evidence_with_state(struct span evidence, const struct outbox *outbox,
+                                const struct config_tool *tool, const struct json_value *resource,
+                                struct arena *arena);
+
+// The URL in the tool's poll_header, resolved against `base`. Null if the tool has no such option,
+// or if the URL cannot be used; *evidence then gets the reason.
+struct span http_poll_url(const struct config_tool *tool, const char *base,
+                          const struct http_answer *answer, struct span *evidence,
+                          struct arena *arena);
+
 bool http_has_result_headers(const struct config_tool *tool);
 // {"status", "headers", "body"} as JSON text. "headers" needs result_headers, and "body" a body
 // that is not the null span.

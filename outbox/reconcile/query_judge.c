@@ -115,6 +115,9 @@ static void read_state(struct question *q, const struct json_value *found)
                                             [STATE_FAILED] = FOUND_FAILED,
                                             [STATE_RUNNING] = FOUND_PENDING};
     q->finding = findings[resource_state_of(q->declared, found, q->arena)];
+    if (q->finding == FOUND_PENDING) {
+        q->evidence = evidence_with_state(q->evidence, q->outbox, q->declared, found, q->arena);
+    }
 }
 
 static void note(struct question *q, const char *name, const char *text)
@@ -211,6 +214,20 @@ static void judge_found_status(struct question *q, const struct http_answer *rec
     }
 }
 
+// Only a response that reports the job may move it. A redirect could lead to a login page.
+static void follow_poll_header(struct question *q, const struct http_answer *answer)
+{
+    const struct config_tool *tool = q->declared;
+    if (q->finding != FOUND_PENDING || span_of(tool->poll_header).n == 0 ||
+        http_answer_header(answer, tool->poll_header).n == 0) {
+        return;
+    }
+    const char *polled = query_url(tool, &q->row, q->arena);
+    if (polled != NULL) {
+        q->poll_url = http_poll_url(tool, polled, answer, &q->evidence, q->arena);
+    }
+}
+
 void query_judge(struct question *q, const struct http_answer *answer)
 {
     q->evidence = evidence_of_answer(answer, q->arena);
@@ -231,6 +248,7 @@ void query_judge(struct question *q, const struct http_answer *answer)
     } else if (config_status_in(&q->declared->query_found_statuses, answer->status)) {
         judge_found_status(q, answer);
     }
+    follow_poll_header(q, answer);
 }
 
 static void limit_result(struct question *q)
@@ -253,6 +271,7 @@ void query_end(struct question *q, struct arena *own)
 {
     limit_result(q);
     q->remote_id = arena_dup(own, q->remote_id);
+    q->poll_url = arena_dup(own, q->poll_url);
     q->evidence = arena_dup(own, q->evidence);
     q->result = spool_keep(&q->spool, q->result, own);
     arena_free(q->arena);

@@ -325,6 +325,7 @@ static enum outcome record_unanswered(struct reconciler *r, struct question *con
                                        q->arena)},
             .at_work = q->finding == FOUND_PENDING,
             .remote_id = q->finding == FOUND_PENDING ? q->remote_id : SPAN_NULL,
+            .poll_url = q->poll_url,
         };
     }
     return ledger_unanswered(r->lane, told, n, r->arena);

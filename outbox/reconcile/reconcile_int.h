@@ -29,6 +29,7 @@ struct question {
 
     enum finding finding;
     struct span remote_id;
+    struct span poll_url; // pending: the address for the next query, if the response names one
     struct span result;   // JSON text
     struct span evidence; // JSON text
     struct db_int retry_ms;

@@ -6,6 +6,9 @@
 #include "base/metric.h"
 
 enum { A_DAY_MS = 86400000 };
+// During a rolling deploy, lists and calls reach different replicas. With the default back-off, this
+// many attempts take about seven minutes.
+enum { REFUSED_ATTEMPTS = 13 };
 
 // The declaration, with operation_argument as the place of the key.
 static const struct config_tool *with_argument(const struct config_tool *declared,
@@ -65,6 +68,9 @@ static void compare_headers(struct mcp_job *job, struct mcp_server *server)
     } else if (server->listed_us < call->refused_us) {
         server->facts_until_us = 0;
         mcp_server_take(server, job);
+    } else if (d->claim.attempts_not_sent + 1 < REFUSED_ATTEMPTS) {
+        judge_not_sent(d, 0);
+        end_refused(d, "the server refused the headers that its list of tools asks for");
     } else {
         d->verdict = VERDICT_FAILED_FINAL;
         d->result = SPAN_LIT("{\"status\":400,\"error\":{\"code\":-32020,\"message\":\"the server "

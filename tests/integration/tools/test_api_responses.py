@@ -20,6 +20,7 @@ TOOLS = {
     "ship": "",
     "list": "method = GET\ncapability = safe_to_repeat\nresult_headers = Link\nmask = /*/email",
     "job": "capability = query\npoll_header = Location\nstate_succeeded = found\ncredential_env = SECRET\npoll_max_ms = 100",
+    "slow": "capability = query\npoll_header = Location\nstate = /status\njob_timeout_ms = 1s\npoll_max_ms = 100",
     "found": QUERY + "state_succeeded = found",
     "stated": QUERY + "state = /status\nquery_found = /data/0",
     "by_id": "capability = query\nquery_url = @api/lookup/{remote_id}\nstate_succeeded = found",
@@ -130,6 +131,31 @@ def test_a_location_is_polled_only_on_the_tools_origin(site):
         assert operation in site.cli("op", "list", dsn=site.boss_dsn) and not other.seen
 
 
+def test_a_poll_can_name_the_next_address(site):
+    with WebApi() as other:
+        site.api.scripts["job"] = [reply(b"", 202, Location="/queue/a/7")]
+        site.api.scripts["queue"] = [
+            reply(b"", 202, Location=other.url + "/queue"),
+            reply(b"", 302, Location="/login"),
+            reply(b"", 202, Location="8"),
+            reply(b"", 202),
+            reply({"name": "vm"}),
+        ]
+        assert call(site, "job").result == {"name": "vm"}
+        assert [request.path for request in site.api.seen["queue"]] == ["/queue/a/7"] * 3 + ["/queue/a/8"] * 2
+        assert not other.seen
+
+
+def test_a_state_in_neither_list_is_named(site):
+    site.api.scripts["slow"] = [reply({"status": "Queued"}, 202, Location="/upper")]
+    site.api.scripts["upper"] = [reply({"status": "SUCCEEDED"})]
+    task, operation = begin(site, "slow")
+    evidence(site, operation, "query")
+    words = 'state "SUCCEEDED" is in neither state_succeeded nor state_failed'
+    assert words in site.cli("show", task)
+    wait_until(lambda: words in site.cli("failures", dsn=site.boss_dsn), 60, "the call's error names the state")
+
+
 @pytest.mark.parametrize(
     "tool,response,code,words",
     [
@@ -173,14 +199,15 @@ class Stock:
     """An MCP server whose tool can begin to mirror its argument in a header."""
 
     def __init__(self):
-        self.header, self.ttl_ms, self.methods = None, 0, []
+        self.header, self.ttl_ms, self.methods, self.old_lists = None, 0, [], 0
 
     def __call__(self, http):
         request = json.loads(http.body)
         self.methods.append(request["method"])
         result = {"supportedVersions": ["2026-07-28"], "structuredContent": {}}
         if request["method"] == "tools/list":
-            schema = {"properties": {"region": {"x-mcp-header": self.header}}}
+            schema = {"properties": {"region": {"x-mcp-header": "Region" if self.old_lists else self.header}}}
+            self.old_lists = max(self.old_lists - 1, 0)
             result = {"tools": [{"name": "mcp", "inputSchema": schema}], "ttlMs": self.ttl_ms}
         elif request["method"] == "tools/call" and self.header and not http.headers[f"Mcp-Param-{self.header}"]:
             return reply({"jsonrpc": "2.0", "id": None, "error": {"code": -32020, "message": "missing"}}, 400)
@@ -202,4 +229,7 @@ def test_an_mcp_tool_is_listed_again_after_its_ttl_or_a_refusal(site):
     assert stock.methods == ["tools/call", "tools/list", "tools/call"]
     stock.methods = []
     assert call(site, "mcp", "failed_final").result["error"]["code"] == -32020
-    assert stock.methods == ["tools/call", "tools/list"]
+    assert stock.methods == ["tools/call", "tools/list"] * 13
+
+    stock.header, stock.old_lists = "Zone", 3  # a rolling deploy
+    assert call(site, "mcp", region="eu").attempts_not_sent == 4

@@ -68,7 +68,7 @@ def test_a_2xx_or_a_functions_acceptance_is_running(db, status, shown):
 
 def test_five_failed_polls_in_a_row_raise_a_doubt_and_an_answer_ends_it(db):
     one = job(db)
-    for status, at_work in [(500, False)] * 4 + [(200, True)] + [(404, False)] * 4 + [(409, True)]:
+    for status, at_work in [(500, False)] * 4 + [(200, True)] + [(404, False)] * 4 + [(409, True), (429, False)]:
         poll(db, one, status, at_work)
     assert shown_as(db, one) == "running"
     poll(db, one, 500, False)

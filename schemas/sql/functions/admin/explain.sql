@@ -57,6 +57,17 @@ LANGUAGE sql VOLATILE AS $$
       FROM @schema@.pod_slots() s WHERE s.handler = p_handler
 $$;
 
+-- explain_state: returns a sentence to append about a state that is in neither list, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.explain_state(p_operation_id text) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF NOT @schema@.sees_values() THEN
+        RETURN NULL;
+    END IF;
+    RETURN ' Its state ' || to_json(@schema@.unlisted_state(p_operation_id))::text
+        || ' is in neither state_succeeded nor state_failed.';
+END $$;
+
 -- Describes the open operation that most needs attention; NULL if none is open.
 CREATE OR REPLACE FUNCTION @schema@.explain_operations(p_ids text[]) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -91,14 +102,16 @@ BEGIN
         RETURN @schema@.wait_reason('operation', format('Step %s is waiting for the response of tool %s.', o.step_id, o.tool_name));
     ELSIF @schema@.call_is_running(o) THEN
         RETURN @schema@.wait_reason('operation',
-            format('Step %s is running: tool %s has accepted it.', o.step_id, o.tool_name));
+            format('Step %s is running: tool %s has accepted it.%s', o.step_id, o.tool_name,
+                   @schema@.explain_state(o.operation_id)));
     ELSIF o.attempts > o.attempts_not_sent THEN
         IF @schema@.keeps_crashing(o) THEN
             RETURN @schema@.wait_reason('crashing', format('Call %s keeps crashing its worker, and is not sent again by itself.', o.step_id),
                                         'Deploy a fix, or use holdfast retry.');
         END IF;
         RETURN @schema@.wait_reason('unknown_operation',
-            format('The outcome of step %s is unknown: tool %s may have executed the request.', o.step_id, o.tool_name),
+            format('The outcome of step %s is unknown: tool %s may have executed the request.%s', o.step_id,
+                   o.tool_name, @schema@.explain_state(o.operation_id)),
             format(CASE WHEN @schema@.call_state(o) = 'needs_decision'
                         THEN 'Read holdfast op show %s, check the remote system, then use holdfast op resolve.'
                         ELSE 'It may still settle automatically, and needs no decision yet. See holdfast op show %s.'

@@ -32,6 +32,7 @@ LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('state', @schema@.call_state(o), 'is_undo', o.compensates IS NOT NULL,
                 'unsent', o.attempts = o.attempts_not_sent, 'created_at', o.created_at,
+                'unlisted_state', CASE WHEN p_values THEN @schema@.unlisted_state(o.operation_id) END,
                 'first_error_at', coalesce((SELECT e.at FROM @schema@.operation_evidence e
                                             WHERE e.operation_id = o.operation_id
                                               AND e.kind IN ('not_sent', 'unknown', 'expired', 'lost_history')

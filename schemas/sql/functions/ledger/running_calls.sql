@@ -9,11 +9,31 @@ CREATE OR REPLACE FUNCTION @schema@.call_is_running(o @schema@.tool_operations) 
 LANGUAGE sql STABLE
 RETURN (o.status = 'unknown' AND o.attempts > o.attempts_not_sent AND o.running_until > now() AND o.failed_polls < 5) IS TRUE;
 
--- poll_report: what an attempt or a status query that settled nothing says about the call. NULL for a 409, which shows neither
--- that the service has accepted the call nor that it has lost it.
+-- poll_report: what an attempt or a status query that settled nothing says about the call. NULL for a 409 or 429, which
+-- show neither that the service has accepted the call nor that it has lost it.
 CREATE OR REPLACE FUNCTION @schema@.poll_report(p_taken boolean, p_evidence jsonb) RETURNS text
 LANGUAGE sql IMMUTABLE
-RETURN CASE WHEN p_taken IS NOT TRUE THEN 'failed' WHEN coalesce(p_evidence ->> 'status', '2') LIKE '2%' THEN 'accepted' END;
+RETURN CASE WHEN p_evidence ->> 'status' = '429' THEN NULL
+            WHEN p_taken IS NOT TRUE THEN 'failed'
+            WHEN coalesce(p_evidence ->> 'status', '2') LIKE '2%' THEN 'accepted' END;
+
+-- check_poll_urls: refuses a URL above the limit.
+CREATE OR REPLACE FUNCTION @schema@.check_poll_urls(p_verb text, p_urls text[]) RETURNS void
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF EXISTS (SELECT FROM unnest(p_urls) AS given(url) WHERE octet_length(given.url) > 16384) THEN
+        RAISE EXCEPTION '%: a poll URL is longer than 16 KiB', p_verb USING ERRCODE = '54000';
+    END IF;
+END $$;
+
+-- unlisted_state: returns the state that the service last reported, if it is in neither of the tool's lists.
+CREATE OR REPLACE FUNCTION @schema@.unlisted_state(p_operation_id text) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT said.detail -> 'evidence' ->> 'unlisted_state' FROM @schema@.operation_evidence said
+            WHERE said.operation_id = p_operation_id AND said.kind IN ('unknown', 'query')
+            ORDER BY said.evidence_id + 0 DESC LIMIT 1);
+END $$;
 
 -- escalation_time: when escalate_after_ms ends, but not while the call is running.
 CREATE OR REPLACE FUNCTION @schema@.escalation_time(o @schema@.tool_operations, p_declaration jsonb) RETURNS timestamptz

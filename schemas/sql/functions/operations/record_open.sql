@@ -21,9 +21,7 @@ DECLARE
     v_whys     jsonb[];
 BEGIN
     PERFORM @schema@.check_texts(p_verb, 'remote_id', p_remote_ids);
-    IF EXISTS (SELECT FROM unnest(p_poll_urls) u (url) WHERE octet_length(u.url) > 16384) THEN
-        RAISE EXCEPTION '%: a poll URL is longer than 16 KiB', p_verb USING ERRCODE = '54000';
-    END IF;
+    PERFORM @schema@.check_poll_urls(p_verb, p_poll_urls);
     PERFORM @schema@.record_lock(p_verb, p_operation_ids,
         ARRAY[cardinality(p_operation_ids), cardinality(p_owners), cardinality(p_revisions), cardinality(p_attempts),
               cardinality(p_retry_ms), cardinality(p_evidence), cardinality(coalesce(p_remote_ids, p_operation_ids)),

@@ -1,10 +1,11 @@
--- record_query(p_operation_ids[], p_owners[], p_queries[], p_retry_ms[], p_evidence[], p_at_work[], p_remote_ids[])
---              → item, outcome, run_id, status                                                        interface; worker
+-- record_query(p_operation_ids[], p_owners[], p_queries[], p_retry_ms[], p_evidence[], p_at_work[], p_remote_ids[],
+--              p_poll_urls[]) → item, outcome, run_id, status                                                        interface; worker
 -- The holder of a query (claim_queries) says that it told nothing which settles the operation: no answer, or one that is no
 -- fact. Kept as evidence; the operation is free again and due after p_retry_ms (NULL: a back-off by the number of
 -- queries), for its own key, now that the remote was asked, or for another query: where there is no key, or where the
 -- remote said that it is at work on it (p_at_work; NULL: nowhere), and so has taken it (record_unknown). What does settle
 -- goes through converge. p_remote_ids (NULL: none) are kept for operations that have none, so that a job can be cancelled.
+-- p_poll_urls (NULL: none) replace the address of the next query.
 --
 -- Outcomes: recorded (also when it ran out and nobody came after it; asked again: the same), late (another query or claim
 --           came, or it is settled: evidence only), missing (no such operation or query).
@@ -12,7 +13,7 @@
 -- Locks: operations in key order, then those of index_remote_ids(). Tables: control, tool_operations, worker_leases, operation_evidence.
 CREATE OR REPLACE FUNCTION @iface@.record_query(
     p_operation_ids text[], p_owners text[], p_queries integer[], p_retry_ms bigint[], p_evidence jsonb[],
-    p_at_work boolean[] DEFAULT NULL, p_remote_ids text[] DEFAULT NULL)
+    p_at_work boolean[] DEFAULT NULL, p_remote_ids text[] DEFAULT NULL, p_poll_urls text[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, run_id uuid, status text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -26,10 +27,12 @@ DECLARE
     t          timestamptz;
 BEGIN
     PERFORM @schema@.check_texts('record_query', 'remote_id', p_remote_ids);
+    PERFORM @schema@.check_poll_urls('record_query', p_poll_urls);
     PERFORM @schema@.record_check('record_query', p_operation_ids, ARRAY[cardinality(p_operation_ids), cardinality(p_owners),
         cardinality(p_queries), cardinality(p_retry_ms), cardinality(p_evidence),
         coalesce(cardinality(p_at_work), cardinality(p_operation_ids)),
-        coalesce(cardinality(p_remote_ids), cardinality(p_operation_ids))], p_evidence);
+        coalesce(cardinality(p_remote_ids), cardinality(p_operation_ids)),
+        coalesce(cardinality(p_poll_urls), cardinality(p_operation_ids))], p_evidence);
     PERFORM FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_operation_ids)
       ORDER BY o.operation_id FOR NO KEY UPDATE;
 
@@ -67,6 +70,12 @@ BEGIN
     SELECT array_agg(n.operation_id) INTO v_named FROM named n;
     IF v_named IS NOT NULL THEN
         PERFORM @schema@.index_remote_ids(v_named);
+    END IF;
+    IF num_nonnulls(VARIADIC p_poll_urls) > 0 THEN
+        UPDATE @schema@.tool_operations o SET poll_url = i.poll_url
+          FROM unnest(p_operation_ids, p_poll_urls, v_outcomes) AS i(operation_id, poll_url, outcome)
+         WHERE o.operation_id = ANY (ARRAY[i.operation_id]) AND i.outcome = 'apply' AND i.poll_url IS NOT NULL
+           AND o.poll_url IS DISTINCT FROM i.poll_url;
     END IF;
     PERFORM @schema@.was_taken(array_agg(i.operation_id)) FROM unnest(p_operation_ids, p_at_work, v_outcomes)
             AS i(operation_id, at_work, outcome) WHERE i.at_work AND i.outcome <> 'missing';
