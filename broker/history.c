@@ -136,9 +136,10 @@ enum broker_result broker_has_read_since(struct broker_history *h, const char *t
 }
 
 // The partitions in which the group has no offset, each with its moved_ms in place of an offset.
-static rd_kafka_topic_partition_list_t *
-without_offset(rd_kafka_topic_partition_list_t *committed, const char *topic,
-               const struct broker_stored_place *places, size_t n)
+static rd_kafka_topic_partition_list_t *without_offset(rd_kafka_topic_partition_list_t *committed,
+                                                       const char *topic,
+                                                       const struct broker_stored_place *places,
+                                                       size_t n)
 {
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(8);
     for (const struct broker_stored_place *p = places; p < places + n; p++) {

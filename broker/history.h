@@ -36,8 +36,9 @@ struct broker_stored_place {
 };
 // Sets nothing for a partition that does not exist, and nothing at all if it fails.
 MUST_CHECK enum broker_result broker_compare_places(struct broker_history *history,
-                                                    const char *topic, struct broker_stored_place *places,
-                                                    size_t n, struct broker_error *ret_error);
+                                                    const char *topic,
+                                                    struct broker_stored_place *places, size_t n,
+                                                    struct broker_error *ret_error);
 
 // Whether the topic has ever had a record, even if that has expired.
 MUST_CHECK enum broker_result broker_was_written(struct broker_history *history, const char *topic,

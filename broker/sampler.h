@@ -11,9 +11,9 @@
 /* A partition that was assigned to the consumer. Offsets are negative if unknown. */
 struct broker_end {
     int32_t partition;
-    int64_t end;      /* every record that Kafka held at the time of the sample is below it */
-    int64_t position; /* every record below it is done, as of broker_sampler_read() */
-    bool own;         /* the position is this consumer's, and not the group's committed offset */
+    int64_t end;       /* every record that Kafka held at the time of the sample is below it */
+    int64_t position;  /* every record below it is done, as of broker_sampler_read() */
+    bool own;          /* the position is this consumer's, and not the group's committed offset */
     int64_t committed; /* the group's verified offset; negative if unknown */
 };
 

@@ -311,9 +311,10 @@ void config_check_source_order(struct loading *l)
             handler->kind == HANDLER_WORKER || config_keeps_order(handler))
             continue;
         const char *section = arena_printf(l->arena, "source.%s", s->name);
-        text_addf(&cfg->origins->warnings,
-                  "%s: %s: handler %s keeps no order, so a new source waits; set ordered = true and "
-                  "key_by in [handler.%s], or ordered = false in [%s]\n",
-                  config_place(cfg, section, "handler"), section, s->handler, s->handler, section);
+        text_addf(
+            &cfg->origins->warnings,
+            "%s: %s: handler %s keeps no order, so a new source waits; set ordered = true and "
+            "key_by in [handler.%s], or ordered = false in [%s]\n",
+            config_place(cfg, section, "handler"), section, s->handler, s->handler, section);
     }
 }

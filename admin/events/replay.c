@@ -423,8 +423,8 @@ static struct admin_reply earlier_replay(struct admin *a, struct span id,
                                          const struct stored_letter *letter)
 {
     char at[CLOCK_TEXT_SIZE];
-    const char *listed = letter->replaced_by != NULL ? letter->replaced_by
-                                                     : arena_dup_text(a->arena, id);
+    const char *listed =
+        letter->replaced_by != NULL ? letter->replaced_by : arena_dup_text(a->arena, id);
     clock_format(letter->record.timestamp_ms * CLOCK_MS, at);
     struct admin_reply found =
         letters_applied(a, value_with_text(a->arena, NULL, listed, span_of(at)));

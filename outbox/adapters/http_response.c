@@ -121,8 +121,9 @@ struct span http_poll_url(const struct config_tool *tool, const char *base,
     if (url.n > 0 && url.n <= POLL_URL_MAX_BYTES)
         return url;
     const char *problem = value.n == 0 ? "is missing"
-                          : url.n == 0 ? "is not a URL with the scheme, host and port of the tool's url"
-                                       : "is longer than 16 KiB";
+                          : url.n == 0
+                              ? "is not a URL with the scheme, host and port of the tool's url"
+                              : "is longer than 16 KiB";
     const char *detail = arena_printf(arena, "%s (poll_header) %s", header, problem);
     *evidence = evidence_with(*evidence, "detail", span_of(detail), arena);
     return SPAN_NULL;

@@ -13,7 +13,8 @@
 #include "config/config.h"
 
 // Returns `cfg`, or a copy in the arena that borrows from it and has waiting_sources. In the
-// copy, the sources of earlier releases need no order. NULL: the database did not answer, and `why` is set. Thread: any.
+// copy, the sources of earlier releases need no order. NULL: the database did not answer, and `why`
+// is set. Thread: any.
 const struct config *new_sources_admit(const struct config *cfg, struct broker *broker,
                                        struct arena *arena, struct text *why);
 

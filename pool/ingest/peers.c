@@ -43,9 +43,9 @@ struct peers {
     /* Written by the sweep thread under the lock. */
     struct lock lock;
     struct arena *arena;
-    const struct json_value *others; /* [{digest, sources, applies}] */
+    const struct json_value *others;   /* [{digest, sources, applies}] */
     const struct json_value *handlers; /* see source_handlers() in SQL */
-    struct config adopted;           /* only its sources are set */
+    struct config adopted;             /* only its sources are set */
     int64_t until_us;
     bool registered, admitted, logged_wait;
 

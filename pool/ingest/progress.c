@@ -195,7 +195,8 @@ static void note_missing_topics(struct progress *progress, const struct broker_t
             log_event(LOG_WARN, "kafka.topic_missing", LOG_TEXT("topic", topic),
                       LOG_TEXT("detail", detail));
         else if (is_missing)
-            problem_note("kafka.topic_missing", LOG_TEXT("topic", topic), LOG_TEXT("detail", detail));
+            problem_note("kafka.topic_missing", LOG_TEXT("topic", topic),
+                         LOG_TEXT("detail", detail));
         else if (progress->is_missing[i] && sample[i].count > 0)
             problem_end("kafka.topic_missing", topic);
         if (sample[i].count >= 0)

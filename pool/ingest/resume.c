@@ -95,7 +95,8 @@ static bool compare(const struct resume *resume, struct broker_history **history
 
 static bool report_doubt(const struct resume *resume, const struct resumed_topic *topic)
 {
-    for (const struct broker_stored_place *p = topic->places; p < topic->places + topic->count; p++) {
+    for (const struct broker_stored_place *p = topic->places; p < topic->places + topic->count;
+         p++) {
         if (!is_in_doubt(p))
             continue;
         const char *detail = arena_printf(

@@ -25,7 +25,15 @@ import holdfast
 PREFIX = "resend-"
 TOPIC = "chaos.resends"
 TOKEN = "a-token-for-the-random-faults"
-SOURCE = {"source.resends": {"topic": TOPIC, "handler": "plan", "task_id": "key", "ordered": "false", "start_time": "1970-01-01T00:00:00Z"}}
+SOURCE = {
+    "source.resends": {
+        "topic": TOPIC,
+        "handler": "plan",
+        "task_id": "key",
+        "ordered": "false",
+        "start_time": "1970-01-01T00:00:00Z",
+    }
+}
 
 PAYMENTS = f"""
     select r.task_id, r.first_run_id, r.status, (d.input #>> '{{steps,0,request,cents}}')::integer, o.external_key

@@ -68,7 +68,9 @@ class CCompiler:
 
     def __init__(self, folder, version):
         self.folder = folder
-        self.headers = "pool/include" if list(COMMITS).index(version) < list(COMMITS).index("0.10.0") else "sdk/c/include"
+        self.headers = (
+            "pool/include" if list(COMMITS).index(version) < list(COMMITS).index("0.10.0") else "sdk/c/include"
+        )
         extract(version, folder, self.headers)
         self.yyjson = cached(
             version, "yyjson.o", lambda _, target: self.cc("-c", f"{DEPS}/yyjson/yyjson.c", "-o", target)

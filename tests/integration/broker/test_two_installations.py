@@ -12,7 +12,9 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from tests.lib.stack import ROOT, wait_until
 
 SHORT_SESSIONS = "[kafka]\nconsumer.session.timeout.ms = 6000\n"
-SOURCE = "[source.orders]\ntopic = {topic}\nhandler = job\nordered = false\n[handler.job]\nkind = command\ncommand = true\n"
+SOURCE = (
+    "[source.orders]\ntopic = {topic}\nhandler = job\nordered = false\n[handler.job]\nkind = command\ncommand = true\n"
+)
 
 
 @pytest.fixture

@@ -153,6 +153,8 @@ def test_an_added_source_waits_until_it_can_get_the_events_since_its_start_time(
 @pytest.mark.full
 def test_a_missing_topic_is_a_finding_until_it_exists(site):
     site.start_pod(HANDLER + SOURCE.format(topic=site.topic("typo")))
-    assert site.topic("typo") in wait_until(lambda: "does not exist" in (s := site.cli("status")) and s, 180, "a finding")
+    assert site.topic("typo") in wait_until(
+        lambda: "does not exist" in (s := site.cli("status")) and s, 180, "a finding"
+    )
     site.create_topics("typo")
     wait_until(lambda: "does not exist" not in site.cli("status"), 60, "the finding ends")

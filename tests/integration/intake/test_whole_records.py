@@ -58,7 +58,11 @@ def pods(new_site, tmp_path_factory):
     ):
         made.registry, text = registry, f"[schema_registry]\nurl = {registry.url}\n"
         for name, own in SOURCES.items():
-            options = {"handler": "echo", "task_id_prefix": f"{name}-", "ordered": "false"} | own | {"topic": made.topic(own["topic"])}
+            options = (
+                {"handler": "echo", "task_id_prefix": f"{name}-", "ordered": "false"}
+                | own
+                | {"topic": made.topic(own["topic"])}
+            )
             text += f"[source.{name}]\n" + "".join(f"{option} = {value}\n" for option, value in options.items())
         start_sources(made, text, *{options["topic"] for options in SOURCES.values()})
         yield made

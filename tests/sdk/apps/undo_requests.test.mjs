@@ -31,7 +31,7 @@ test("the undo of an adopted call keeps its generated ID", async () => {
     await ctx.call("charge", charge, payment, { undo: undo(refund, { id: payment.id }) });
     await ctx.step("pack", () => 0);
   });
-  for (let i = 0; i < 2; i++) await order.retry({ fromStep: "pack" });
+  for (let i = 0; i < 2; i++) await order.retry({ fromStep: "pack", allowSucceeded: true });
   await order.rollback();
   assert.equal(charged.length, 1);
   assert.deepEqual(refunded, charged);
@@ -76,7 +76,7 @@ for (const [name, generate] of Object.entries(generators))
       const order = await new Runner(app).start("task");
       const { now } = Date;
       t.mock.method(Date, "now", () => now() + 40 * 86_400_000);
-      await order.retry({ fromStep: "pack" });
+      await order.retry({ fromStep: "pack", allowSucceeded: true });
       assert.ok(seen.length > 1);
       assert.deepEqual(seen, seen.map((_, build) => ({ value: seen[0].value, build })));
     });
@@ -86,7 +86,7 @@ test("a constant default that looks like a date follows the code", async () => {
   app.task("task", { input: { parse: ({ version = `2020-01-0${seen.length + 1}` }) => ({ version }) } }, (ctx, { version }) =>
     ctx.step("read", () => seen.push(version)),
   );
-  await (await new Runner(app).start("task")).retry({ fromStep: "read" });
+  await (await new Runner(app).start("task")).retry({ fromStep: "read", allowSucceeded: true });
   assert.deepEqual(seen, ["2020-01-01", "2020-01-02"]);
 });
 
@@ -95,7 +95,7 @@ test("a generated instance causes one warning, and a constant one none", async (
   const schema = { parse: () => ({ tags: new Set(["a"]), id: Buffer.from(randomUUID()) }) };
   app.task("task", { input: schema }, (ctx, { id }) => ctx.step("read", () => id.length));
   const order = await new Runner(app).start("task");
-  await order.retry({ fromStep: "read" });
+  await order.retry({ fromStep: "read", allowSucceeded: true });
   assert.equal(await order.result(), 36);
   assert.equal(warn.mock.callCount(), 1);
   assert.match(warn.mock.calls[0].arguments[1], /another Buffer at \["id"\]/);

@@ -124,7 +124,7 @@ def test_a_refused_event_or_undo_is_sent_again_behind_later_events(site):
     ends(site, "poor", "succeeded")
     assert balance(site, "poor") == 10
     cli(site, "handler pause wallet --reason test")
-    cli(site, "retry poor --from debit --undo debit")
+    cli(site, "retry poor --from debit --undo debit --allow-succeeded")
     site.until("EXISTS (SELECT FROM @schema@.pending_approvals WHERE task_id = 'poor')")  # the debit waits for its undo
     cli(site, "handler resume wallet --reason test")
     ends(site, "poor", "succeeded")

@@ -66,7 +66,7 @@ def test_the_undo_of_an_adopted_call_keeps_its_generated_id(shop):
 
     order = shop.start(task)
     for _ in range(2):
-        order.retry(from_step="pack")
+        order.retry(from_step="pack", allow_succeeded=True)
     order.rollback()
     assert len(shop.charged) == 1 and shop.refunded == shop.charged
 

@@ -220,8 +220,7 @@ TWISTS = {
 }
 
 TWISTS["enqueue"] = {
-    name: TWISTS["submit"][name]
-    for name in (*ANY_CALL, "flow", "queue", "cancel waits", "signal waits", "recovering")
+    name: TWISTS["submit"][name] for name in (*ANY_CALL, "flow", "queue", "cancel waits", "signal waits", "recovering")
 } | {
     "labels": having(labels='{"customer": "c1"}', priority=3, traceparent=f"00-{1:032}-{2:016}-01"),
     "known task": lambda db, _: db.submit(task="t", input={"n": 1}),

@@ -71,7 +71,7 @@ def test_tools_that_can_block_a_rollback_are_listed_if_rollbacks_are_in_use(db):
     assert listed(db, 102) == []
     declare(db, "order", rollback_on="failure")
     assert listed(db, 102) == [["ship"]]
-    assert listed(db, 103) == []
+    assert listed(db, 104) == []
 
 
 def test_repeatable_tools_and_schedules_that_drop_missed_times_are_listed(db):
@@ -81,6 +81,11 @@ def test_repeatable_tools_and_schedules_that_drop_missed_times_are_listed(db):
         define(db, name=name, missed=missed)
     db.sql("UPDATE @schema@.schedules SET declared_until = now() WHERE name <> 'stored'")
     assert listed(db, 102) == [["set_price"], ["declared"]]
+
+
+def test_the_topics_of_sources_are_listed(db):
+    call(db, "declare_sources", topics=["shop.orders"])
+    assert listed(db, 102) == [["shop.orders"]]
 
 
 @pytest.mark.parametrize("work", ["none", "finished", "ready", "leased", "parked", "call"])

@@ -138,6 +138,15 @@ BEGIN
         WHERE schedule.missed = 'latest' AND schedule.declared_until IS NOT NULL
         HAVING count(*) > 0;
     END IF;
+    IF to_regclass('@schema@.source_topics') IS NOT NULL THEN
+        RETURN QUERY
+        SELECT 'topics whose sources may start runs in any order', array_agg(source.topic ORDER BY source.topic),
+               'These sources go on, but a new or renamed one waits unless its handler is ordered, debounced or an '
+               'entity. Order the handler if events about one key must apply in order. Otherwise set '
+               'ordered = false on the source once all pods are upgraded.'
+        FROM @schema@.source_topics source
+        HAVING count(*) > 0;
+    END IF;
 END $$;
 
 -- upgrade_changes: returns what an upgrade from the schema version p_version changes without a change of the program.
