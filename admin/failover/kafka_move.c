@@ -4,6 +4,7 @@
 #include "admin/failover/recover.h"
 #include "admin/query_int.h"
 #include "pool/ingest/ingest.h"
+#include "pool/ingest/takeover.h"
 
 enum { KAFKA_MS = 15000, POSTGRES_MS = 5000 };
 
@@ -48,14 +49,19 @@ struct admin_reply admin_failover_kafka(struct admin *a, bool not_mirrored)
         return a->failure;
     if (broker_cluster_id(a->broker, KAFKA_MS, cluster, sizeof cluster, &error) != BROKER_OK)
         return kafka_failed(a, &error);
+    bool is_new = json_bool(json_get(admin_query(a, &query_installation, NULL).value, "is_new"));
     // A new database that takes over has stored no record, so none can have been mirrored.
-    bool moves = !span_eq_text(value_text(status, "cluster"), cluster) &&
-                 !json_bool(json_get(admin_query(a, &query_installation, NULL).value, "is_new"));
+    bool moves = !span_eq_text(value_text(status, "cluster"), cluster) && !is_new;
     const struct json_value *query = value_with_text(a->arena, NULL, "cluster", span_of(cluster));
     query = value_with_text(a->arena, query, "prefix", span_of(a->cfg->topics.prefix));
     if ((moves && !not_mirrored && !check_timestamps(a)) ||
         !admin_audit_begin(a, a->actor, "acceptKafkaCluster", query))
         return a->failure;
+    if (is_new && takeover_announce(a->broker, a->cfg, &error) != BROKER_OK)
+        return admin_audit_end(
+            a, admin_fail(a, OUTCOME_KAFKA_ERROR,
+                          "repeat this with a Kafka login that may write the results topics",
+                          "clients could not be told of the new database: %s", error.text));
     struct admin_reply reply = admin_query(a, &accept_cluster, query);
     if (span_eq_text(value_text(reply.value, "outcome"), "busy"))
         reply = admin_fail(a, OUTCOME_BUSY, "stop those pods, and repeat this after five seconds",

@@ -9,6 +9,7 @@
 #include "fence/calls/documents.h"
 #include "fence/fence.h"
 #include "pool/ingest/ingest.h"
+#include "pool/ingest/takeover.h"
 
 #define TAKE_OVER                                                                                  \
     ". If the other one is gone for good, take over with holdfast failover kafka --reason TEXT; "  \
@@ -65,7 +66,7 @@ static struct overlap check_prefix(struct search *s, const char *prefix)
     struct broker_history *history CLEANUP(broker_history_drop) = NULL;
     char *group CLEANUP(memory_drop) = broker_wakeups_group(prefix);
     if (!note_result(s, broker_history_open(s->broker, group, REQUEST_MS, &history, s->error)))
-        return (struct overlap){NULL, NULL};
+        return (struct overlap){};
     const char *other = other_reader(s, history, arena_printf(s->arena, "%swakeups", prefix));
     if (other == NULL && s->is_new && !s->found_own && s->result != BROKER_RETRY) {
         const char *results = arena_printf(s->arena, "%sresults", prefix);
@@ -74,13 +75,13 @@ static struct overlap check_prefix(struct search *s, const char *prefix)
             other = "another installation";
     }
     if (other == NULL)
-        return (struct overlap){NULL, NULL};
+        return (struct overlap){};
     return (struct overlap){
-        arena_printf(s->arena,
+        .problem = arena_printf(s->arena,
                      "%s has used topics.prefix = %s, so the two would share tasks and fence each "
                      "other's relay",
                      other, prefix),
-        "give one installation its own topics.prefix, ingest.group and dispatch.group"};
+        .fix = "give one installation its own topics.prefix, ingest.group and dispatch.group"};
 }
 
 static struct overlap check_group(struct search *s, const struct config *cfg)
@@ -89,18 +90,18 @@ static struct overlap check_group(struct search *s, const struct config *cfg)
     const char *group = cfg->ingest.group, *topics[INGEST_TOPICS_MAX];
     size_t n = ingest_topics(cfg, topics, s->arena);
     if (!note_result(s, broker_history_open(s->broker, group, REQUEST_MS, &history, s->error)))
-        return (struct overlap){NULL, NULL};
+        return (struct overlap){};
     for (size_t i = 0; i < n; i++) {
         const char *other = other_reader(s, history, topics[i]);
         if (other != NULL)
             return (struct overlap){
-                arena_printf(s->arena,
+                .problem = arena_printf(s->arena,
                              "%s has read %s with ingest.group = %s, so each would get a part of "
                              "the records",
                              other, topics[i], group),
-                "give one installation its own ingest.group"};
+                .fix = "give one installation its own ingest.group"};
     }
-    return (struct overlap){NULL, NULL};
+    return (struct overlap){};
 }
 
 enum broker_result ownership_check(struct broker *broker, const struct config *cfg,
@@ -120,6 +121,7 @@ enum broker_result ownership_check(struct broker *broker, const struct config *c
         *ret = check_group(&s, cfg);
     if (ret->problem != NULL && s.is_new)
         ret->fix = arena_printf(arena, "%s" TAKE_OVER, ret->fix);
+    ret->replaces_up = s.is_new && s.found_own;
     return s.result;
 }
 
@@ -150,7 +152,8 @@ bool ownership_allows_start(struct broker *broker, const struct config *cfg, boo
             ownership_check(broker, cfg, installation, of_up, arena, &found, &error);
         if (found.problem != NULL)
             text_addf(why, "%s; %s", found.problem, found.fix);
-        else if (result == BROKER_RETRY)
+        else if (result == BROKER_RETRY ||
+                 (found.replaces_up && takeover_announce(broker, cfg, &error) != BROKER_OK))
             text_addf(why, "Kafka: %s", error.text);
         else if (result != BROKER_OK)
             log_event(LOG_WARN, "pod.overlap_unknown", LOG_TEXT("detail", error.text),

@@ -15,9 +15,9 @@
     "allow the consumers' login to DESCRIBE the pods' groups and topics, or check yourself that "  \
     "no other installation uses this topics.prefix or ingest.group"
 
-// Both are NULL if there is no overlap.
 struct overlap {
-    const char *problem, *fix;
+    const char *problem, *fix; // NULL if there is no overlap
+    bool replaces_up;          // a new database of `holdfast up` follows an earlier one
 };
 
 // `installation` is the reply of installation(). The pods of `holdfast up` ignore each other's

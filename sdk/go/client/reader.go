@@ -78,6 +78,9 @@ type remembered struct {
 	origin    string // the request ID that started the run, which the event of its end has
 }
 
+// isTakeover reports whether it is installation.replaced. The partition's earlier events are those of another database.
+func (record remembered) isTakeover() bool { return record.key == "" && record.origin != "" }
+
 func headerOf(record *kgo.Record, name string) string {
 	for _, header := range record.Headers {
 		if header.Key == name {
@@ -136,6 +139,11 @@ func (r *reader) add(w *wait) {
 	w.leave()
 	r.joinedAt = time.Now()
 	w.reader, r.waits[w.taskID], r.changed[w] = r, append(r.waits[w.taskID], w), true
+	for _, record := range r.byKey[""] {
+		if record.isTakeover() {
+			w.see(record)
+		}
+	}
 	for _, record := range r.byKey[w.taskID] {
 		w.see(record)
 	}
@@ -297,7 +305,11 @@ func (r *reader) remember(record remembered) {
 		}
 		r.floor[oldest.partition] = oldest.offset + 1
 	}
-	for _, w := range r.waits[record.key] {
+	concerned := r.waits[record.key]
+	if record.isTakeover() {
+		concerned = r.allWaits()
+	}
+	for _, w := range concerned {
 		r.changed[w] = true
 		w.see(record)
 	}
@@ -308,6 +320,10 @@ func (w *wait) see(record remembered) {
 		return
 	}
 	w.next[record.partition] = record.offset + 1
+	if record.isTakeover() {
+		delete(w.seen, record.partition)
+		return
+	}
 	event, err := parseEvent(record.value)
 	if err != nil {
 		w.settle(nil, fmt.Errorf("offset %d of %v: %w", record.offset, record.partition, err))

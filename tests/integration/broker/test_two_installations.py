@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+import holdfast
 from tests.lib.stack import ROOT, wait_until
 
 SHORT_SESSIONS = "[kafka]\nconsumer.session.timeout.ms = 6000\n"
@@ -37,6 +38,16 @@ def run_task(site, task):
 
 def overlap_of(site):
     return [(c["result"], c["fix"]) for c in site.doctor_checks() if c["check"] == "kafka.overlap"]
+
+
+def finished_for_clients(site, earlier, own):
+    """The tasks that a client takes for finished. It has read the whole topic once it has the result of `own`."""
+    with holdfast.Client(site.bootstrap, topic_prefix=site.prefix) as client:
+        client.task(own).result(60)
+        with contextlib.suppress(TimeoutError):
+            client.task(earlier).result(1)
+            return [earlier, own]
+    return [own]
 
 
 def await_marks(site):
@@ -68,6 +79,7 @@ def test_a_new_database_waits_for_a_stopped_installation_until_it_takes_over(sit
     second.await_run("meanwhile", "succeeded")
     second.until("NOT EXISTS (SELECT FROM @schema@.outbox_events)")
     assert second.db.one("SELECT count(*) FROM @schema@.agent_runs") == 1
+    assert finished_for_clients(second, "before", "meanwhile") == ["meanwhile"]
     await_marks(second)
     second.end_pods()
 
@@ -104,6 +116,7 @@ def test_up_takes_over_only_from_up(new_site, sites, tmp_path):
             await_marks(site)
             pod.signal(signal.SIGTERM)
             assert pod.wait(60) == 0
+        assert finished_for_clients(second, first.database, second.database) == [second.database]
         third.start_pod()
         await_log(third, "another installation (up:")
         third.cli("failover", "kafka", "--reason", "test", dsn=third.boss_dsn)

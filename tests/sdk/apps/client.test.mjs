@@ -150,6 +150,14 @@ test("aborted: only committed records are read", async (t) => {
   assert.equal(await result(client.task("t")), "committed 2");
 });
 
+test("takeover: results of the earlier installation are ignored", async (t) => {
+  const client = open(t);
+  for (let i = 0; i < 2; i++) {
+    await assert.rejects(client.task("open").result({ timeout: "1s" }), { name: "TimeoutError" });
+    assert.equal(await result(client.task("done")), "current");
+  }
+});
+
 test("group: a member that joins does not repeat a slow event", async (t) => {
   const group = randomUUID();
   const clients = [open(t), open(t)];

@@ -16,6 +16,7 @@ import holdfast
 from holdfast._client import _reader
 from tests.lib import stack
 from tests.sdk.cluster import APPS, NODE_MODULES, PATIENCE, TEST_MODULES, node_tests, python_worker, run, with_worker
+from tests.sdk.takeover import replaced_installation
 
 pytestmark = pytest.mark.timeout(600)
 PROGRAM = """
@@ -144,6 +145,16 @@ def test_a_worker_does_not_load_the_kafka_library(node_project):
 def succeeded(task_id, output):
     event = {"type": "run.succeeded", "tenant_id": "default", "task_id": task_id, "output": output}
     return {"key": task_id, "value": json.dumps(event | {"time": "2030-01-01T00:00:00Z"})}
+
+
+def test_results_of_a_replaced_installation_are_ignored(kafka, node_project):
+    prefix = replaced_installation(kafka)
+    with holdfast.Client(kafka.bootstrap, topic_prefix=prefix) as client:
+        for _ in range(2):  # the second waits are answered from the records that the client remembers
+            with pytest.raises(TimeoutError):
+                client.task("open").result("1s")
+            assert client.task("done").result(PATIENCE) == "current"
+    node_tests(node_project, "takeover:", address(kafka, prefix))
 
 
 @pytest.mark.full

@@ -16,6 +16,7 @@ from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, replace_worker, run, with_worker
 from tests.sdk.java.fixtures import QUICK, class_path, pack
 from tests.sdk.streaming import OPERATOR, serve, with_streams
+from tests.sdk.takeover import replaced_installation
 
 pytestmark = [pytest.mark.java, pytest.mark.timeout(900)]
 CARD = "4242-0000-1111"
@@ -161,7 +162,8 @@ def test_replay_checks_a_jar_against_encrypted_runs(cluster, jar, tmp_path, code
 @pytest.mark.full
 def test_the_client_with_routed_messagepack_results(cluster, java_app):
     kafka = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": cluster.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": cluster.prefix}
-    java_app.test("--include-tag=pod", "--exclude-tag=api", environment=kafka | {"D": str(cluster.folder)})
+    places = {"D": str(cluster.folder), "REPLACED_PREFIX": replaced_installation(cluster.kafka)}
+    java_app.test("--include-tag=pod", "--exclude-tag=api", environment=kafka | places)
     first, tombstone = cluster.read("mended", 2, settle=True)
     assert (json.loads(first.value()), first.headers()[0]) == ({"a": 1, "b": 2, "c": 3, "d": 4}, ("raw", b"\xff\0"))
     assert (tombstone.key(), tombstone.value()) == (b"fix", None)

@@ -1,7 +1,7 @@
 // Waits that read the results topic together.
 import type { Message, Offsets, TopicReader } from "../kafka/reader.js";
 import { Recent } from "./recent.js";
-import type { Wait } from "./wait.js";
+import { isTakeover, type Wait } from "./wait.js";
 
 export class Pass {
   readonly recent: Recent;
@@ -30,6 +30,7 @@ export class Pass {
     this.waits.add(wait);
     this.changed.add(wait);
     this.byTask.set(wait.taskId, (this.byTask.get(wait.taskId) ?? new Set()).add(wait));
+    for (const message of this.recent.of("").filter(isTakeover)) this.show(wait, message);
     for (const message of this.recent.of(wait.taskId)) this.show(wait, message);
   }
 
@@ -69,7 +70,8 @@ export class Pass {
       this.readAt = performance.now();
       for (const message of reads.flatMap((read) => read.messages)) {
         this.recent.add(message);
-        for (const wait of this.byTask.get(message.key) ?? []) this.show(wait, message);
+        const concerned = isTakeover(message) ? this.waits : this.byTask.get(message.key);
+        for (const wait of concerned ?? []) this.show(wait, message);
       }
       for (const { partition, atEnd } of reads) if (atEnd) this.scanned.add(partition);
       if (this.scanned.size >= reads.length) this.decide(reads.filter((r) => !r.atEnd).map((r) => r.partition));

@@ -10,6 +10,11 @@ const SEARCH_MS = 60_000;
 const QUEUED_MS = 86_400_000;
 const ENDS = ["run.succeeded", "run.failed", "run.cancelled"];
 
+/** Whether it is `installation.replaced`. The partition's earlier events are those of another database. */
+export function isTakeover(message: Message): boolean {
+  return message.key === "" && message.submission !== undefined;
+}
+
 /** The record that a wait expects an answer to. */
 export interface SentRequest {
   id: string;
@@ -120,6 +125,10 @@ export class Wait {
     const { partition, offset } = message;
     if (offset < (this.start.get(partition) ?? 0n)) return;
     this.start.set(partition, offset + 1n);
+    if (isTakeover(message)) {
+      this.events.delete(partition);
+      return;
+    }
     const event = parseEvent(message.value);
     if (event.tenant_id !== this.tenantId) return;
     const { request } = this;

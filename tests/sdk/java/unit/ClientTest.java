@@ -61,6 +61,19 @@ class ClientTest {
     }
 
     @Test
+    void resultsOfAReplacedInstallationAreIgnored() throws Exception {
+        try (var client =
+                Client.builder().topicPrefix(System.getenv("REPLACED_PREFIX")).build()) {
+            for (int i = 0; i < 2; i++) {
+                assertThrows(
+                        TimeoutException.class,
+                        () -> client.task(Shop.ASK, "open").result(Duration.ofSeconds(2)));
+                assertEquals("current", client.task(Shop.ASK, "done").result(PATIENCE));
+            }
+        }
+    }
+
+    @Test
     void valuesArriveExactly() throws Exception {
         // MessagePack results carry a long decimal as a string, and a short one as a float.
         var sent = new Shop.Exact(

@@ -47,6 +47,11 @@ def is_group_denied(message: Message) -> bool:
     return error is not None and error.code() == KafkaError.GROUP_AUTHORIZATION_FAILED
 
 
+def is_takeover(message: Message) -> bool:
+    """Whether it is `installation.replaced`. The partition's earlier events are those of another database."""
+    return not message.key() and "holdfast-submission" in dict(message.headers() or ())
+
+
 def settle(future: Future[Event], outcome: Event | Exception) -> None:
     with contextlib.suppress(InvalidStateError):  # cancelled, or answered from the other source
         if isinstance(outcome, Exception):
@@ -85,6 +90,9 @@ class Wait:
         if offset < self.start.get(partition, 0):
             return
         self.start[partition] = offset + 1
+        if is_takeover(message):
+            self.seen.pop(partition, None)
+            return
         event = decode(message)
         if event.tenant_id != self.tenant_id:
             return
@@ -251,8 +259,9 @@ class Reader:
     def _join(self, wait: Wait) -> None:
         key = wait.task_id.encode()
         self._waits.setdefault(key, set()).add(wait)
-        for message in self._recent.of(key) if self._recent else ():
-            self._show(wait, message)
+        if self._recent:
+            for message in itertools.chain(filter(is_takeover, self._recent.of(b"")), self._recent.of(key)):
+                self._show(wait, message)
 
     def _remove(self, wait: Wait) -> None:
         key = wait.task_id.encode()
@@ -287,7 +296,8 @@ class Reader:
         self._behind.add(partition)
         if self._recent:
             self._recent.add(message)
-        for wait in self._waits.get(message.key() or b"", ()):
+        keys = self._waits if is_takeover(message) else [message.key() or b""]
+        for wait in itertools.chain.from_iterable(self._waits.get(key, ()) for key in keys):
             self._show(wait, message)
 
     def _show(self, wait: Wait, message: Message) -> None:

@@ -36,6 +36,11 @@ final class RecentRecords {
         return new TopicPartition(record.topic(), record.partition());
     }
 
+    /** Whether it is {@code installation.replaced}. The partition's earlier events are those of another database. */
+    static boolean isTakeover(ConsumerRecord<byte[], byte[]> record) {
+        return key(record).isEmpty() && record.headers().lastHeader("holdfast-submission") != null;
+    }
+
     private static long size(ConsumerRecord<byte[], byte[]> record) {
         return Math.max(0, record.serializedValueSize()) + RECORD_BYTES;
     }

@@ -127,6 +127,7 @@ final class ResultReader {
             for (Wait wait : joining) {
                 register(wait);
                 wait.inPass = true;
+                recent.of("").stream().filter(RecentRecords::isTakeover).forEach(record -> show(wait, record));
                 recent.of(wait.taskId).forEach(record -> show(wait, record));
             }
             starting.forEach(this::register);
@@ -233,7 +234,9 @@ final class ResultReader {
 
         private void take(ConsumerRecord<byte[], byte[]> record) {
             recent.add(record);
-            waits.getOrDefault(RecentRecords.key(record), Set.of()).forEach(wait -> show(wait, record));
+            var concerned =
+                    RecentRecords.isTakeover(record) ? all() : waits.getOrDefault(RecentRecords.key(record), Set.of());
+            concerned.forEach(wait -> show(wait, record));
         }
 
         private void show(Wait wait, ConsumerRecord<byte[], byte[]> record) {

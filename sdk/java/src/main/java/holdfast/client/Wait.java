@@ -76,6 +76,10 @@ final class Wait {
             return;
         }
         start.put(partition, record.offset() + 1);
+        if (RecentRecords.isTakeover(record)) {
+            seen.remove(partition);
+            return;
+        }
         Event event = Event.of(record);
         String request = event.json()
                 .path(event.json().has("failure") ? "failure" : "submission")
