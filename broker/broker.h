@@ -463,6 +463,7 @@ struct broker_topic {
     const char *role; /* the name without the prefix; may be NULL */
     int32_t partitions;
     bool compact_only;         /* the relay's memory: cleanup.policy=compact, small segments */
+    bool may_compact;          /* only the last record of a key need matter to its readers */
     bool partitions_are_order; /* adding some would break the order per key: apply never does */
     bool log_append_time;      /* its records bear the broker's time: the relay searches by it */
     bool only_copy;            /* PostgreSQL cannot replace its unread records, so they are kept longer */

@@ -390,7 +390,7 @@ static void judge(const struct broker_topic *topic, struct broker_topic_state *s
         (void)snprintf(
             detail, size,
             "must have cleanup.policy=compact only, or Kafka deletes the relay's recovery state");
-    else if (!topic->compact_only && state->compacted)
+    else if (!topic->compact_only && !topic->may_compact && state->compacted)
         (void)snprintf(detail, size, "must not be compacted: records with one key would be lost");
     else if (topic->log_append_time && policy->writer_time)
         (void)snprintf(

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/installation/user_topics.h"
 #include "admin/query_int.h"
 #include "base/clock.h"
 #include "base/memory.h"
@@ -110,20 +111,6 @@ static bool check_group(struct doctor *d, struct broker *broker, const char *gro
     return !denied;
 }
 
-// The pods commit no leader epochs, so they cannot notice that a partition was cut back.
-static void check_source_election(struct doctor *d, struct broker *broker, const char *name)
-{
-    struct broker_topic topic = {.partitions = 1};
-    struct broker_topic_state state;
-    (void)snprintf(topic.name, sizeof topic.name, "%s", name);
-    if (config_first_source(d->cfg, span_of(name)) != NULL &&
-        broker_topics_check(broker, &topic, 1, KAFKA_MS, &state, NULL) == BROKER_OK &&
-        state.unclean_election)
-        found(d, VERDICT_WARN, arena_printf(d->arena, "election %s", name),
-              "set unclean.leader.election.enable=false for the topic",
-              "may elect an unclean leader, after which pods can skip events unnoticed");
-}
-
 static void check_positions(struct doctor *d, struct broker *broker, const char *completions)
 {
     const char *topics[INGEST_TOPICS_MAX];
@@ -136,8 +123,6 @@ static void check_positions(struct doctor *d, struct broker *broker, const char 
                   "Kafka denies this login the topic, so a pod cannot read it");
         else
             check_position(d, broker, d->cfg->ingest.group, topics[i]);
-    for (size_t i = 0; i < n; i++)
-        check_source_election(d, broker, topics[i]);
     const char *group = arena_printf(d->arena, "%s-completions", d->cfg->dispatch.group);
     if (d->cfg->dispatch.completions && check_group(d, broker, group, completions))
         check_position(d, broker, group, completions);
@@ -187,15 +172,21 @@ static bool is_relays(const struct broker_topic *topic)
            span_eq_text(span_of(topic->role), "results");
 }
 
-// Returns false if a write would fail.
-static bool check_writable(struct doctor *d, struct broker *broker,
-                           const struct broker_topic *topic, const struct broker_topic_state *s)
+static void check_replicas(struct doctor *d, const struct broker_topic *topic,
+                           const struct broker_topic_state *s)
 {
     if (s->in_sync < s->replication)
         found(d, s->in_sync < s->min_insync ? d->outage : VERDICT_WARN,
               arena_printf(d->arena, "replicas %s", topic->name), "restore the missing brokers",
               "a partition has %d of %d replicas in sync, and writes need %d", (int)s->in_sync,
               (int)s->replication, (int)s->min_insync);
+}
+
+// Returns false if a write would fail.
+static bool check_writable(struct doctor *d, struct broker *broker,
+                           const struct broker_topic *topic, const struct broker_topic_state *s)
+{
+    check_replicas(d, topic, s);
     if (!s->exists || s->in_sync == 0 || s->in_sync < s->min_insync)
         return false;
     if (!broker_pods_write(d->cfg, topic))
@@ -279,6 +270,43 @@ static void check_clients(struct doctor *d, struct broker *broker, const char *w
     check_join(d, broker, wakeups, otherwise);
 }
 
+static void check_retention(struct doctor *d, const struct broker_topic *topic,
+                            const struct broker_topic_state *s)
+{
+    if (topic->only_copy && s->reports_retention && s->retention_ms >= 0 &&
+        s->retention_ms < MIN_RETENTION_MS)
+        found(d, VERDICT_WARN, arena_printf(d->arena, "retention %s", topic->name),
+              "set the topic's retention.ms to 2592000000 (30 days)",
+              "Kafka removes its records after %.1f hours, even if they are unread",
+              (double)s->retention_ms / 3600000);
+}
+
+// Too few replicas are only a warning here, because the topic may belong to somebody else.
+static void check_user_topic(struct doctor *d, const struct user_topic *t)
+{
+    const struct broker_topic_state *s = &t->state;
+    struct durability durable = durability_of_topic(d->arena, t->topic.name, s);
+    if (!t->is_described)
+        found(d, VERDICT_WARN, durable.check, "grant DESCRIBE and DESCRIBE_CONFIGS", "%s",
+              s->detail);
+    else if (!s->ok)
+        found(d, VERDICT_FAIL, durable.check,
+              s->exists ? "set its cleanup.policy to delete"
+                        : "create it, or correct its name in the configuration",
+              "%s", s->detail);
+    else if (s->unclean_election)
+        found(d, VERDICT_WARN, durable.check,
+              "set unclean.leader.election.enable=false for the topic",
+              "may elect an unclean leader, after which records can be lost or skipped unnoticed");
+    else
+        found(d, durable.holds ? VERDICT_OK : VERDICT_WARN, durable.check,
+              durable.holds ? NULL : durable.fix, "%s", durable.says);
+    if (t->is_described) {
+        check_retention(d, &t->topic, s);
+        check_replicas(d, &t->topic, s);
+    }
+}
+
 static void check_settings(struct doctor *d, const struct broker_topic *topic,
                            const struct broker_topic_state *s)
 {
@@ -291,12 +319,7 @@ static void check_settings(struct doctor *d, const struct broker_topic *topic,
         found(d, VERDICT_WARN, arena_printf(d->arena, "compaction %s", topic->name),
               "check in the service's console that the topic is compacted and never expires",
               "the broker does not report cleanup.policy");
-    if (topic->only_copy && s->reports_retention && s->retention_ms >= 0 &&
-        s->retention_ms < MIN_RETENTION_MS)
-        found(d, VERDICT_WARN, arena_printf(d->arena, "retention %s", topic->name),
-              "set the topic's retention.ms to 2592000000 (30 days)",
-              "Kafka removes its records after %.1f hours, even if they are unread",
-              (double)s->retention_ms / 3600000);
+    check_retention(d, topic, s);
 }
 
 static void check_topics(struct doctor *d, struct broker *broker)
@@ -324,6 +347,9 @@ static void check_topics(struct doctor *d, struct broker *broker)
     if (states[BROKER_WAKEUPS].exists)
         check_clients(d, broker, topics[BROKER_WAKEUPS].name, writable[BROKER_WAKEUPS],
                       transactional, failure);
+    const struct user_topic *users = user_topics_check(broker, d->cfg, d->arena, &n);
+    for (size_t i = 0; i < n; i++)
+        check_user_topic(d, &users[i]);
     check_routes(d, broker);
     check_request_keep(d, &states[BROKER_TASKS]);
     if (states[BROKER_TASKS].exists)

@@ -1,8 +1,10 @@
 // holdfast topics …: the topics of an installation.
+#include "admin/installation/user_topics.h"
 #include "broker/routes.h"
 #include "cli/commands.h"
 #include "cli/session.h"
 #include "fence/calls/failover.h"
+#include "pool/ingest/ingest.h"
 
 enum { ADMIN_MS = 30000 };
 
@@ -78,8 +80,10 @@ static int topics(const struct invocation *inv, bool apply)
     struct broker *broker CLEANUP(session_broker_drop) = session_broker(cfg, NULL);
     if (broker == NULL)
         return EXIT_CANNOT_RUN;
-    struct broker_topic wanted[BROKER_TOPICS_MAX];
-    struct broker_topic_state states[BROKER_TOPICS_MAX];
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    size_t room = BROKER_TOPICS_MAX + INGEST_TOPICS_MAX + CONFIG_ROUTES_MAX;
+    struct broker_topic *wanted = arena_array(arena, room, sizeof *wanted);
+    struct broker_topic_state *states = arena_array(arena, room, sizeof *states);
     struct broker_error error;
     size_t n = broker_configured_topics(cfg, (int32_t)shards, false, wanted);
     enum broker_result result =
@@ -90,6 +94,18 @@ static int topics(const struct invocation *inv, bool apply)
         const char *fix = "check kafka.bootstrap.servers and the user's ACLs: holdfast doctor";
         say_error(error.has_fix ? NULL : fix, "Kafka: %s", error.text);
         return EXIT_CANNOT_RUN;
+    }
+    // A deployment may apply its topics before the user's own ones exist.
+    size_t users_n = 0;
+    const struct user_topic *users = apply ? NULL : user_topics_check(broker, cfg, arena, &users_n);
+    for (size_t i = 0; i < users_n; i++) {
+        if (users[i].is_described) {
+            wanted[n] = users[i].topic;
+            states[n++] = users[i].state;
+        } else {
+            fprintf(stderr, "warning: topic %s was not checked: %s\n", users[i].topic.name,
+                    users[i].state.detail);
+        }
     }
     return report(inv, wanted, states, n);
 }

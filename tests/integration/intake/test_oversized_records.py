@@ -72,5 +72,22 @@ def test_doctor_warns_of_a_source_topic_that_can_be_cut_back(house):
     house.config = house.write_config(
         f"[source.orders]\ntopic = {house.topic('orders')}\nhandler = plan\nordered = false\ntask_id = key"
     )
+    [check] = [c for c in house.doctor_checks(dsn=house.boss_dsn) if c["check"] == f"topic {house.topic('orders')}"]
+    assert check["result"] == "warn" and "unclean.leader.election.enable" in check["fix"]
+
+
+def test_every_named_topic_is_checked(house):
+    house.create_topics("rows", "acme", "control")
+    for name in "rows", "acme":
+        house.set_topic(name, "cleanup.policy", "compact")
+    house.set_topic("control", "retention.ms", "3600000")
+    rows, acme, control, absent, out = map(house.topic, ("rows", "acme", "control", "absent", "out"))
+    sources = "".join(f"[source.s{n}]\ntopic = {t}\nhandler = plan\n" for n, t in enumerate((rows, absent)))
+    house.config = house.write_config(
+        f"[ingest]\ntenants = {acme}=acme\ncontrol_topic = {control}\n[publish]\ntopics = {out}\n{sources}"
+    )
     results = {check["check"]: check["result"] for check in house.doctor_checks(dsn=house.boss_dsn)}
-    assert results[f"election {house.topic('orders')}"] == "warn"
+    assert {t for t in (rows, acme, control, absent, out) if results[f"topic {t}"] == "fail"} == {acme, absent, out}
+    assert results[f"retention {control}"] == "warn"
+    listed = json.loads(house.cli("topics", "check", "--json", code=1))["topics"]
+    assert {t["topic"] for t in listed if not t["ok"]} == {acme, absent, out}
