@@ -103,7 +103,7 @@ static int topics(const struct invocation *inv, bool apply)
             wanted[n] = users[i].topic;
             states[n++] = users[i].state;
         } else {
-            fprintf(stderr, "warning: topic %s was not checked: %s\n", users[i].topic.name,
+            say_error(NULL, "warning: topic %s was not checked: %s", users[i].topic.name,
                     users[i].state.detail);
         }
     }

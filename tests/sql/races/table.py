@@ -102,6 +102,8 @@ ELSEWHERE = {
     "admin_run_details": "reads", "admin_lookup": "reads", "admin_actions": "reads", "admin_replays": "reads",
     "admin_schedule_inputs": "reads", "admin_run_schedule": "locks a schedule, and creates a run that nobody else knows",
     "admin_backfill_schedule": "locks a schedule and then its last run, as a firing does",
+    "admin_missed_times": "locks as admin_backfill_schedule; workflow/test_missed_times.py",
+    "replay_before_cancel": "never waits for a row; workflow/test_last_replays.py races it against cancel",
     "admin_record_action": "no run's rows", "pod_report": "no run's rows",
     "barrier": "writes no row", "events_delete": "ledger/test_races.py: a shard's takeover", "events_read": "reads",
     "gate_status": "reads", "known": "reads", "register": "no run's rows", "operation_story": "reads",

@@ -1,5 +1,6 @@
 """Before a waiting run is cancelled, a newer build replays it, so that it registers the undos of that build."""
 
+import contextlib
 import uuid
 from typing import Any
 
@@ -91,3 +92,15 @@ def test_the_cancellation_of_a_child_waits_briefly_for_its_replay(db: Any, old: 
     else:
         db.sql("UPDATE @schema@.agent_runs SET updated_at = now() - interval '1 minute' WHERE status = 'running'")
     assert status() == "cancelled"
+
+
+def test_a_run_that_is_being_cancelled_is_passed_over(db: Any, old: str) -> None:
+    execute(db, old, **WAIT)
+    pod(db, "new")
+    with contextlib.closing(db.another()) as other:
+        other.begin()
+        other.cancel(task="t")
+        assert replaying(db, wake=True) == 0
+        other.end()
+    assert db.one("SELECT status FROM @schema@.agent_runs") == "cancelled"
+    assert db.sql("SELECT * FROM @schema@.ready") == []

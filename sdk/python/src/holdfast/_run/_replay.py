@@ -29,7 +29,7 @@ from ._actions import NO_LIMIT, Action, Retry, Step, is_reported
 from ._determinism import Watch
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
-from ._helpers import Helper
+from ._coroutines import Helper
 from ._journal import MAX_BATCH_BYTES, PATCH, Journal
 from ._loop import Branch, branch
 from ._progress import PLAIN_JOB, Progress, Save

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from .. import errors
 from ._actions import Action
-from ._helpers import Helper
+from ._coroutines import Helper
 from ._loop import Branch
 lazy from ._replay import Run
 
