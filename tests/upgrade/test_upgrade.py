@@ -164,7 +164,8 @@ def without_broken_options(text):
 
 def test_a_file_with_every_released_option_loads(old, tmp_path):
     path = tmp_path / "holdfast.conf"
-    printed = output(old, "config", "print", "--set", "handler.h.command=true", "--set", "tool.t.url=https://t.example")
+    sections = ("handler.h.kind=exec", "handler.h.command=true", "tool.t.url=https://t.example")
+    printed = output(old, "config", "print", *(word for option in sections for word in ("--set", option)))
     path.write_text(without_broken_options(printed))
     before, after = (
         {re.sub(r"\s+[;#].*", "", line) for line in text.splitlines() if re.match(r"[\w.]+ =", line)}

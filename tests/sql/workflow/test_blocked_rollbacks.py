@@ -1,5 +1,7 @@
 """An automatic rollback sends no undo past a later call that stands and has no undo."""
 
+import contextlib
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -7,10 +9,16 @@ from database import intent
 from psycopg.types.json import Jsonb
 from retention_calls import call, start
 from rollback_calls import child, effect, end, endings, report, retry, rollback, undo_all
+from wide_rollbacks import every_family_wide
 from verbs import answered, resolve, sent
 from workflow_calls import claim, commit, declare, drain
 
-pytestmark = pytest.mark.usefixtures("both_rollback_engines")
+
+@pytest.fixture(autouse=True, params=["narrow", "planned"])
+def engine(request: pytest.FixtureRequest, db: Any) -> Iterator[None]:
+    """Like both_rollback_engines, but the default check runs both, because the guarantees cite this file."""
+    with every_family_wide(db) if request.param == "planned" else contextlib.nullcontext():
+        yield
 
 
 @pytest.fixture
