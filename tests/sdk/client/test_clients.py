@@ -41,6 +41,11 @@ def test_a_resent_submission_returns_the_first_result(cluster):
                 assert [type(next(stream)), type(next(stream))] == expected
 
 
+def test_a_wait_follows_the_callers_own_request_id(cluster):
+    for _ in range(2):
+        assert cluster.client.submit("square", {"n": 4}, task_id="named", request_id="r1").result(PATIENCE) == 16
+
+
 def test_a_rejected_submission_can_be_corrected(cluster):
     with pytest.raises(holdfast.TaskFailed, match="rejected.*priority"):
         cluster.client.submit("square", task_id="typo", priority=5000).result(PATIENCE)

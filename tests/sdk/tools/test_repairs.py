@@ -183,7 +183,7 @@ def test_a_retry_from_a_step_executes_it_again_and_pays_once(site):
     assert [step["name"] for step in steps(site, "street")] == ["street"]
 
     file(site, "address").write_text("other")
-    on(site, "retry", "street", "--from", "street")
+    on(site, "retry", "street", "--from", "street", "--allow-succeeded")
     until(site, "street", "r.task_id IN (SELECT task_id FROM @schema@.pending_approvals WHERE held)")
     on(site, "cancel", "street")
     assert effects(site, "street") == ["do pay", "do fee", "do right"]

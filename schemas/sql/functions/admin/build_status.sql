@@ -53,6 +53,7 @@ BEGIN
                        concat('No live build can ', CASE w.kind WHEN 'handler' THEN 'replay the run' ELSE 'accept the call' END,
                               ' at step ' || w.step, ' (tried ' || nullif(array_to_string(w.builds, ', '), '') || ')',
                               CASE WHEN @schema@.sees_values() THEN ': ' || w.detail END, '.'),
-                       'Deploy a build that can, such as the one that last executed the run; it then resumes by itself.')
+                       'Deploy a build that can, by fixing the code or going back; it then resumes by itself. '
+                       'If the fixed code no longer fits the history, use a patch or holdfast retry --from.')
               FROM @schema@.build_waits w WHERE w.run_id = p_run ORDER BY w.kind, w.subject LIMIT 1);
 END $$;

@@ -65,7 +65,8 @@ BEGIN
         RETURN NULL;
     END IF;
     RETURN ' Its state ' || to_json(@schema@.unlisted_state(p_operation_id))::text
-        || ' is in neither state_succeeded nor state_failed.';
+        || ' is in neither state_succeeded nor state_failed, as stored with the call.'
+        || ' If it is final, use holdfast op resolve.';
 END $$;
 
 -- Describes the open operation that most needs attention; NULL if none is open.

@@ -24,7 +24,7 @@ BEGIN
         -- A refused retry.
         WHEN 'already_succeeded' THEN 'the task has succeeded; to execute it again, retry with --allow-succeeded'
         WHEN 'batch_without_effects' THEN 'this batch had no effects; retry its tasks, which then join new batches'
-        WHEN 'rolling_back' THEN 'a rollback is in progress; retry when it has ended'
+        WHEN 'rolling_back' THEN 'a rollback is in progress; retry when it has ended. holdfast show says what it waits for'
         WHEN 'checkpoint_undone' THEN 'the checkpoint describes work that was undone; retry without resume'
         WHEN 'failure_recorded' THEN 'the sender has recorded that this event failed; retry task %s instead'
         WHEN 'event_is_undo' THEN 'this event is an undo; send it again with holdfast rollback %s --resend'

@@ -28,8 +28,8 @@ BEGIN
         concat(format('The undo %s is not sent, because the later call %s of tool %s stands and has no undo.',
                       blocked.undo_tool, blocked.operation_id, blocked.tool_name),
                ' Waiting behind it: ' || @schema@.behind_rollbacks(ARRAY[p_run_id]) || '.'),
-        format('holdfast rollback %s sends the undos, and with --keep it keeps the effects. If the calls of %s may '
-               'always stand, declare needs_no_undo on that tool.', p_run_id, blocked.tool_name),
+        format('holdfast rollback %s --reason TEXT sends the undos, and with --keep it keeps the effects. If the '
+               'calls of %s may always stand, declare needs_no_undo on that tool.', p_run_id, blocked.tool_name),
         @schema@.advised('decide_rollback'))
         FROM @schema@.blocked_rollbacks blocked WHERE blocked.run_id = p_run_id);
 END $$;

@@ -7,6 +7,15 @@ BEGIN
     RETURN @schema@.hashed_run_id(p_ms, concat_ws('/', (SELECT v.salt FROM @schema@.recovery v WHERE v.the_one), s.tenant_id, s.name, p_ms));
 END $$;
 
+-- time_of_firing: the time of the schedule for which scheduled_run_id() has returned p_run_id, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.time_of_firing(s @schema@.schedules, p_run_id uuid) RETURNS timestamptz
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_ms constant bigint := ('x' || left(replace(p_run_id::text, '-', ''), 12))::bit(48)::bigint;
+BEGIN
+    RETURN CASE WHEN @schema@.scheduled_run_id(s, v_ms) = p_run_id THEN to_timestamp(v_ms / 1000.0) END;
+END $$;
+
 -- firing_run_id: for the firing that fire_schedules() would start at t.
 CREATE OR REPLACE FUNCTION @schema@.firing_run_id(p_firing_id bigint, t timestamptz) RETURNS uuid
 LANGUAGE plpgsql STABLE AS $$

@@ -82,6 +82,8 @@ BEGIN
             CONTINUE;
         END IF;
         v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, least(t, s.declared_until)) END;
+        -- Another time may have come due since the pod got the run ID, which belongs to the earlier time.
+        v_at := greatest(s.next_at, least(v_at, @schema@.time_of_firing(s, p_run_ids[n])));
         v_next := @schema@.cron_next(s.cron, s.time_zone, v_at);
         v_task := @schema@.firing_task_id(s.name, v_at);
         v_due := greatest(v_at, s.moved_at) + coalesce(s.jitter_ms, 0) * random() * interval '1 millisecond';

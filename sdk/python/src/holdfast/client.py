@@ -280,7 +280,7 @@ class Client:
         """
         dedup = options.pop("dedup", None) or _DEFAULT_DEDUP.get(options.get("on_active"))
         replaces = dedup == "none"
-        request_id = new_id()
+        request_id = str(cast(dict[str, object], options).pop("request_id", None) or new_id())
         task_id = options.setdefault("task_id", request_id)
         if not isinstance(task_id, str) or not 0 < len(task_id) <= 200 or not task_id.isprintable():
             raise ValueError(f"task_id {task_id!r} must be a string of 1 to 200 printable characters")
