@@ -137,12 +137,13 @@ def test_a_stored_schedule_keeps_its_policy(db):
 
 
 def test_a_time_that_comes_due_during_a_firing_does_not_take_its_run_id(db):
-    define(db, cron="@yearly", overlap="allow")
+    miss_three(db, overlap="allow")
     year = "date_trunc('year', now(), 'UTC')"
-    db.sql(f"UPDATE @schema@.schedules SET next_at = {year} - interval '1 year', declared_until = {year} - '1 day'::interval")
+    db.sql(f"UPDATE @schema@.schedules SET next_at = {year} - interval '1 year'")
+    db.sql("UPDATE @schema@.schedules SET declared_until = next_at")
     rows = due(db)  # as if it were still last year
     db.sql("UPDATE @schema@.schedules SET declared_until = NULL")
     apply(db, rows)
     drain(db)
-    times = "SELECT @schema@.firing_task_id('s', @schema@.time_of_firing(s, r.run_id)) = r.task_id"
-    assert [tuple(row) for row in db.sql(times + " FROM @schema@.schedules s, @schema@.agent_runs r")] == [(True,)] * 2
+    times = "SELECT @schema@.firing_task_id('s', @schema@.time_of_firing(s, r.run_id)) = r.task_id AS own"
+    assert [row.own for row in db.sql(times + " FROM @schema@.schedules s, @schema@.agent_runs r")] == [True, True]
