@@ -62,10 +62,7 @@ def play_some(site, cells):
     rows = {row.tool_name: row for row in site.db.sql(SETTLED, names)}
     for cell in cells:
         row = rows.get(cell.name)
-        if cell.is_final_refusal:
-            if counts[cell.name] != 0 or row is None or (row.status, row.attempts) != ("failed_final", 1):
-                yield cell.name, counts[cell.name], row
-        elif counts[cell.name] != 1 or row is None or (row.status == "succeeded") != cell.is_refusal:
+        if counts[cell.name] != 1 or row is None or (row.status == "succeeded") != cell.is_refusal:
             yield cell.name, counts[cell.name], row
 
 

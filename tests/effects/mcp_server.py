@@ -38,11 +38,6 @@ class Cell(NamedTuple):
             return self.session == "named" and not error_for_call
         return self.status in ("401", "429")
 
-    @property
-    def is_final_refusal(self):
-        """The headers were refused, and the list of tools asks for no others, so the call must not be resent."""
-        return self.is_refusal and (self.status, self.body) == ("400", "header_same")
-
 
 def message(request, **members):
     return json.dumps({"jsonrpc": "2.0", "id": request["id"], **members})

@@ -43,13 +43,14 @@ def test_a_rejected_replay_replaces_its_entry(stack):
     assert entry(stack, "misspelled", 2)["replayed_at"]
     listing = ("dlq", "list", "--search", "misspelled")
     assert newest["detail"] in stack.cli(*listing).stdout, "the text has no JSON escapes"
-    assert "(replayed) (" in stack.cli(*listing).stdout and "(dismissed)" not in stack.cli(*listing).stdout
+    assert "(replayed as task misspelled) (" in stack.cli(*listing).stdout
+    assert "(dismissed)" not in stack.cli(*listing).stdout
     stack.cli("dlq", "dismiss", newest["id"], "-r", "test")
     assert entry(stack, "misspelled", 2)["dismissed_at"] and "(dismissed)" in stack.cli(*listing).stdout
 
     absent_database = psycopg.conninfo.make_conninfo(stack.dsn, dbname="absent")
     unmarked = stack.cli(*listing, "--set", f"postgres.dsn={absent_database}")
-    assert newest["id"] in unmarked.stdout and "(replayed)" not in unmarked.stdout and "not marked" in unmarked.stderr
+    assert newest["id"] in unmarked.stdout and "(replayed" not in unmarked.stdout and "not marked" in unmarked.stderr
 
 
 @pytest.mark.full

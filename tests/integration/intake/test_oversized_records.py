@@ -90,4 +90,5 @@ def test_every_named_topic_is_checked(house):
     assert {t for t in (rows, acme, control, absent, out) if results[f"topic {t}"] == "fail"} == {acme, absent, out}
     assert results[f"retention {control}"] == "warn"
     listed = json.loads(house.cli("topics", "check", "--json", code=1))["topics"]
-    assert {t["topic"] for t in listed if not t["ok"]} == {acme, absent, out}
+    ok = {t["topic"]: t["ok"] for t in listed}
+    assert [ok[t] for t in (rows, acme, control, absent, out)] == [True, False, True, False, False]

@@ -113,7 +113,7 @@ def test_nothing_plain_is_stored_and_everything_goes_on(house):
     assert "key k1 is unused" in run_command(house, both, "rekey", "--count")
     house.end_pods()
     house.full_pod(sealed_config(house, "new", ["k2"], "k2"))
-    house.produce("tasks", "agent", {"type": "retry", "task_id": "agent", "leave_signals": ["go"]})
+    house.produce("tasks", "agent", {"type": "retry", "task_id": "agent", "leave_signals": ["go"], "allow_succeeded": True})
     wait_until(lambda: waits_again(house, "agent"), 60, "the retried run read its input, saved and waits")
     only = sealed_config(house, "only", ["k2"], "k2", house.boss_dsn)
     assert "CANARY-BODY" in run_command(house, only, "op", "show", operation)

@@ -273,7 +273,7 @@ def tools_with_every_option(url, secret_file):
         "read": {"capability": "safe_to_repeat", "max_attempts": 7, "notice": "true"},
         "job": {"capability": "query", "poll_header": "Location", "poll_max_ms": 5000, "job_timeout_ms": 60000, "state": "/s",
                 "result_headers": "Link", "success_statuses": "303"},
-        "held": {"approval": "required", "approval_timeout_ms": 600000},
+        "held": {"approval": "required", "approval_timeout_ms": 600000, "needs_no_undo": "true"},
         "limited": {"key_by": "/account", "key_rate_limit": 5, "key_rate_period_ms": 2000, "key_rate_burst": 3},
         "budgeted": {"budget": 500, "budget_of": "/cents", "budget_period_ms": 3600000},
         "metered": {"total_budget": 500, "key_budget": 50, "key_by": "/account", "budget_default": "5", "budget_of_result": "/cents",
