@@ -77,10 +77,11 @@ static struct overlap check_prefix(struct search *s, const char *prefix)
     if (other == NULL)
         return (struct overlap){};
     return (struct overlap){
-        .problem = arena_printf(s->arena,
-                     "%s has used topics.prefix = %s, so the two would share tasks and fence each "
-                     "other's relay",
-                     other, prefix),
+        .problem = arena_printf(
+            s->arena,
+            "%s has used topics.prefix = %s, so the two would share tasks and fence each "
+            "other's relay",
+            other, prefix),
         .fix = "give one installation its own topics.prefix, ingest.group and dispatch.group"};
 }
 
@@ -95,10 +96,11 @@ static struct overlap check_group(struct search *s, const struct config *cfg)
         const char *other = other_reader(s, history, topics[i]);
         if (other != NULL)
             return (struct overlap){
-                .problem = arena_printf(s->arena,
-                             "%s has read %s with ingest.group = %s, so each would get a part of "
-                             "the records",
-                             other, topics[i], group),
+                .problem = arena_printf(
+                    s->arena,
+                    "%s has read %s with ingest.group = %s, so each would get a part of "
+                    "the records",
+                    other, topics[i], group),
                 .fix = "give one installation its own ingest.group"};
     }
     return (struct overlap){};

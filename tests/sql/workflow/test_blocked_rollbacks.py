@@ -9,8 +9,8 @@ from database import intent
 from psycopg.types.json import Jsonb
 from retention_calls import call, start
 from rollback_calls import child, effect, end, endings, report, retry, rollback, undo_all
-from wide_rollbacks import every_family_wide
 from verbs import answered, resolve, sent
+from wide_rollbacks import every_family_wide
 from workflow_calls import claim, commit, declare, drain
 
 

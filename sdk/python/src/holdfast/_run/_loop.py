@@ -16,9 +16,9 @@ from typing import Any
 
 from .._worker import _lingering, _offloaded, _service_loop
 from .._worker._threads import Threads
+from ._coroutines import Helper, Helpers, watch_coroutines
 from ._determinism import Watch
 from ._foreign import Foreign, note_creator, self_contained
-from ._coroutines import Helper, Helpers, watch_coroutines
 
 current: contextvars.ContextVar[Activity | None] = contextvars.ContextVar("holdfast_activity", default=None)
 

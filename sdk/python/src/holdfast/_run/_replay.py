@@ -26,10 +26,10 @@ from .._values._values import Object, convert_result, dumps, plain
 from .._worker import _jobs, _lingering, _sentry
 from . import _awaits, _loop, _memo, _unused
 from ._actions import NO_LIMIT, Action, Retry, Step, is_reported
+from ._coroutines import Helper
 from ._determinism import Watch
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
-from ._coroutines import Helper
 from ._journal import MAX_BATCH_BYTES, PATCH, Journal
 from ._loop import Branch, branch
 from ._progress import PLAIN_JOB, Progress, Save
