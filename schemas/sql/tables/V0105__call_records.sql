@@ -1,0 +1,1 @@
+-- Tool calls that are sent as records.

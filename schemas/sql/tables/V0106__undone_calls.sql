@@ -1,0 +1,1 @@
+-- What answers and undos need to know about a call.
