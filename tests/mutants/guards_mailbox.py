@@ -33,7 +33,7 @@ MAILBOX = (
     guard("mailbox_purge", "retention deletes signals that wait", "a_failure_keeps_the_mailbox",
           "purge_plan", "               WHEN bool_or(@schema@.holds_signals(r)) THEN 'signals'\n"),
     guard("mailbox_retry", "a retry lacks the signals that it has forgotten", "a_retry_gets_back_what_it_has_forgotten",
-          "create_runs", "PERFORM @schema@.reopen_mailboxes(p_t, array_agg(p_run_ids[n]))", "PERFORM"),
+          "create_runs", "PERFORM @schema@.reopen_mailboxes(p_t, array_agg(n.run_id))", "PERFORM"),
     guard("mailbox_replay", "an operator replays an event that a healthy run has processed",
           "what_a_failed_run_consumed_can_be_replayed_after_a_newer_run_has_started",
           "move_signals", "v_last.status NOT IN ('failed', 'cancelled')", "false"),

@@ -84,8 +84,8 @@ BEGIN
         ELSE ARRAY['ok', 'the state was replaced'] END;
     IF v_answer[1] = 'ok' THEN
         INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id) VALUES (v_tenant, v_task, v_run);
-        PERFORM @schema@.create_runs(clock_timestamp(), ARRAY[v_run], ARRAY[v_tenant], ARRAY[v_task], ARRAY[p_query ->> 'name'], NULL, '{1}', NULL, NULL,
-                                     NULL, NULL, NULL, NULL, NULL, NULL, NULL, ARRAY[jsonb_build_object('corrects', e.run_id)]);
+        PERFORM @schema@.create_runs(clock_timestamp(), ARRAY[@schema@.make_run(v_run, v_tenant, v_task,
+            p_query ->> 'name', p_max_attempts => 1, p_detail => jsonb_build_object('corrects', e.run_id))]);
         UPDATE @schema@.agent_runs r SET entity_key = v_key WHERE r.run_id = v_run;
         PERFORM @schema@.finish_unexecuted(ARRAY[v_run], '{succeeded}', ARRAY[(p_query ->> 'state')::jsonb], 'new');
         UPDATE @schema@.flow_runs f SET key = v_key WHERE f.run_id = v_run;

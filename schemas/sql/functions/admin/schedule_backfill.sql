@@ -14,8 +14,9 @@ BEGIN
         RETURN false;
     END IF;
     PERFORM @schema@.enter_last_firing(s);
-    PERFORM @schema@.create_runs(clock_timestamp(), ARRAY[p_run_id], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
-        ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, ARRAY[p_input], ARRAY[jsonb_build_object('schedule', s.name)], NULL, NULL, NULL);
+    PERFORM @schema@.create_runs(clock_timestamp(), ARRAY[@schema@.make_run(p_run_id, s.tenant_id, v_task, s.handler,
+        p_priority => s.priority, p_max_attempts => s.max_attempts, p_input => p_input,
+        p_labels => jsonb_build_object('schedule', s.name))]);
     PERFORM @schema@.queue_firing(s, p_run_id) WHERE s.overlap <> 'allow';
     RETURN true;
 END $$;

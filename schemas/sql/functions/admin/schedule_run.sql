@@ -65,9 +65,9 @@ BEGIN
     END IF;
     v_task := 'schedule:' || s.name || ':manual-' || v_run;
     INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id) VALUES (s.tenant_id, v_task, v_run);
-    PERFORM @schema@.create_runs(t, ARRAY[v_run], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
-        ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, ARRAY[(p_query ->> 'input')::jsonb],
-        ARRAY[jsonb_build_object('schedule', s.name)], NULL, NULL, NULL);
+    PERFORM @schema@.create_runs(t, ARRAY[@schema@.make_run(v_run, s.tenant_id, v_task, s.handler,
+        p_priority => s.priority, p_max_attempts => s.max_attempts, p_input => (p_query ->> 'input')::jsonb,
+        p_labels => jsonb_build_object('schedule', s.name))]);
     PERFORM @schema@.queue_firing(s, v_run) WHERE @schema@.queues_firings(s);
     UPDATE @schema@.schedules x SET last_run_id = v_run WHERE x.firing_id = s.firing_id;
     PERFORM @schema@.keep_requests(t, 'submit', ARRAY[s.tenant_id], ARRAY[v_key], ARRAY['schedule:' || s.name], NULL,

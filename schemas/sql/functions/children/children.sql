@@ -100,20 +100,24 @@ BEGIN
     t := clock_timestamp();
 
     SELECT array_agg(p_run_ids[d.n]) AS run_ids, array_agg(d.tenant_id) AS tenants, array_agg(d.task_id) AS tasks,
-           array_agg(d.options ->> 'handler') AS handlers,
-           array_agg(coalesce((d.options ->> 'priority')::integer, d.priority)) AS priorities,
-           array_agg((d.options ->> 'max_attempts')::integer) AS attempts, array_agg(d.first_run_id) AS firsts,
-           array_agg(CASE WHEN d.first_run_id IS NOT NULL THEN d.last_run_id END) AS prevs, array_agg(d.last_run_id) AS lasts,
-           array_agg(d.fresh AND d.first_run_id IS NOT NULL) AS fresh,
-           array_agg(CASE WHEN @schema@.is_later_link(d.first_run_id)
-                          THEN (SELECT @schema@.whole_input(x.input, x.input_parts) FROM @schema@.run_data x WHERE x.run_id = d.last_run_id)
-                          ELSE p_inputs[d.n] END) AS inputs,
-           array_agg(t + (d.options ->> 'deadline_ms')::bigint * interval '1 millisecond') AS deadlines,
-           array_agg(coalesce(d.labels || (d.options -> 'labels'), d.options -> 'labels', d.labels)) AS labels, array_agg(d.traceparent) AS traceparents,
-           array_agg(d.tracestate) AS tracestates, array_agg(d.source) AS sources,
+           array_agg(CASE WHEN d.first_run_id IS NOT NULL THEN d.last_run_id END) AS prevs,
+           array_agg(d.last_run_id) AS lasts, array_agg(d.source) AS sources,
+           array_agg(@schema@.make_run(p_run_ids[d.n], d.tenant_id, d.task_id, d.options ->> 'handler',
+               p_priority => coalesce((d.options ->> 'priority')::integer, d.priority),
+               p_max_attempts => (d.options ->> 'max_attempts')::integer,
+               p_deadline => t + (d.options ->> 'deadline_ms')::bigint * interval '1 millisecond',
+               p_first => d.first_run_id, p_prev => CASE WHEN d.first_run_id IS NOT NULL THEN d.last_run_id END,
+               p_fresh => d.fresh AND d.first_run_id IS NOT NULL,
+               p_input => CASE WHEN @schema@.is_later_link(d.first_run_id)
+                               THEN (SELECT @schema@.whole_input(x.input, x.input_parts) FROM @schema@.run_data x
+                                     WHERE x.run_id = d.last_run_id)
+                               ELSE p_inputs[d.n] END,
+               p_labels => coalesce(d.labels || (d.options -> 'labels'), d.options -> 'labels', d.labels),
+               p_traceparent => d.traceparent, p_tracestate => d.tracestate,
+               p_detail => jsonb_strip_nulls(jsonb_build_object('parent_run_id', d.parent_run_id,
+                                                                'resumed_from', d.source)))) AS runs,
            array_agg(p_run_ids[d.n]) FILTER (WHERE (SELECT NOT p.fresh AND (p.prev_run_id IS NOT NULL OR p.below_retry)
                                                     FROM @schema@.agent_runs p WHERE p.run_id = d.parent_run_id)) AS below_retry,
-           array_agg(jsonb_strip_nulls(jsonb_build_object('parent_run_id', d.parent_run_id, 'resumed_from', d.source))) AS details,
            array_agg(d.options ->> 'concurrency_key') AS keys, array_agg((d.options ->> 'concurrency_limit')::integer) AS limits
     INTO n
     FROM (SELECT q.*, array_position(p_ids, q.id) AS n, x.labels, x.traceparent, x.tracestate,
@@ -123,8 +127,7 @@ BEGIN
     INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
     SELECT u.tenant_id, u.task_id, u.run_id FROM unnest(n.tenants, n.tasks, n.run_ids, n.lasts) AS u(tenant_id, task_id, run_id, prev)
     WHERE u.prev IS NULL ORDER BY 1, 2;
-    PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, n.deadlines, NULL, n.firsts,
-                                 n.prevs, n.fresh, n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
+    PERFORM @schema@.create_runs(t, n.runs);
     PERFORM @schema@.rewind_for_retry(n.prevs) WHERE v_actions && '{retry,resume}';
     PERFORM @schema@.resume_runs(t, n.run_ids, n.sources) WHERE 'resume' = ANY (v_actions);
     PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);

@@ -60,13 +60,12 @@ DECLARE
     v_input jsonb;
     v_parts jsonb;
     r       @schema@.agent_runs;
-    d       record;
+    v_run   @schema@.new_run;
 BEGIN
     FOREACH n IN ARRAY p_ended LOOP
         CONTINUE WHEN p_next[n] IS NULL;
         v_next := p_next[n] ->> 'run_id';
         UPDATE @schema@.agent_runs x SET continued_as = v_next WHERE x.run_id = p_run_ids[n] RETURNING * INTO r;
-        SELECT x.labels, x.traceparent, x.tracestate, x.reply INTO d FROM @schema@.run_data x WHERE x.run_id = r.run_id;
         v_input := p_next[n] -> 'input';
         v_parts := NULL;
         IF p_next[n] ? 'drop_earlier' THEN
@@ -74,11 +73,12 @@ BEGIN
             PERFORM FROM @schema@.run_data x WHERE x.run_id = r.run_id FOR NO KEY UPDATE;
             SELECT * INTO v_input, v_parts FROM @schema@.split_input(@schema@.origin_of(r.first_run_id), v_input);
         END IF;
-        PERFORM @schema@.create_runs(t, ARRAY[v_next], ARRAY[r.tenant_id], ARRAY[r.task_id], ARRAY[r.handler], ARRAY[r.priority],
-            ARRAY[CASE WHEN r.attempts_unset IS NOT TRUE THEN r.max_attempts END],
-            ARRAY[r.deadline], NULL, NULL, NULL, NULL, ARRAY[v_input], ARRAY[d.labels],
-            ARRAY[d.traceparent], ARRAY[d.tracestate], ARRAY[jsonb_build_object('continued_from', r.run_id)],
-            p_replies => ARRAY[d.reply]);
+        v_run := @schema@.run_after(r.run_id, v_next, jsonb_build_object('continued_from', r.run_id), v_input);
+        -- It begins a chain of its own, and its input is not the source's record.
+        v_run.first_run_id := NULL;
+        v_run.prev_run_id := NULL;
+        v_run.kafka_record := NULL;
+        PERFORM @schema@.create_runs(t, ARRAY[v_run]);
         IF v_parts IS NOT NULL THEN
             UPDATE @schema@.run_data x SET input_parts = v_parts WHERE x.run_id = v_next;
         END IF;

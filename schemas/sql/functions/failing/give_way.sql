@@ -67,12 +67,8 @@ BEGIN
     IF v_since IS NULL THEN -- a commit cannot wait for the queues to announce an error, so poll
         RETURN t + least(interval '500 milliseconds' + (t - v_due) / 4, interval '10 seconds');
     END IF;
-    PERFORM @schema@.create_runs(clock_timestamp(), ARRAY[v_next], ARRAY[r.tenant_id], ARRAY[r.task_id], ARRAY[r.handler], ARRAY[r.priority],
-        ARRAY[r.max_attempts], ARRAY[r.deadline], NULL, ARRAY[r.first_run_id], ARRAY[r.run_id], NULL,
-        ARRAY[@schema@.whole_input(d.input, d.input_parts)], ARRAY[d.labels], ARRAY[d.traceparent], ARRAY[d.tracestate],
-        ARRAY[jsonb_build_object('retry_of', r.run_id)], p_kafka_records => ARRAY[d.kafka_record],
-        p_replies => ARRAY[d.reply])
-    FROM @schema@.agent_runs r, @schema@.run_data d WHERE r.run_id = v_holder.run_id AND d.run_id = v_holder.run_id;
+    PERFORM @schema@.create_runs(clock_timestamp(),
+        ARRAY[@schema@.run_after(v_holder.run_id, v_next, jsonb_build_object('retry_of', v_holder.run_id))]);
     UPDATE @schema@.flow_runs f SET state = 'waiting', key = p_key, other_keys = v_holder.other_keys, at = v_first WHERE f.run_id = v_next;
     UPDATE @schema@.agent_runs r SET failing_since = v_since WHERE r.run_id = v_next;
     PERFORM @schema@.queue_by_key(ARRAY[v_next], ARRAY[k.key], ARRAY[k.max_running]) FROM @schema@.keyed_runs k WHERE k.run_id = v_holder.run_id;

@@ -69,8 +69,8 @@ BEGIN
     l.facts := l.facts - 'child';
     l.revision := 0;
     INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id) VALUES (l.tenant_id, l.task_id, l.run_id);
-    PERFORM @schema@.create_runs(t, ARRAY[l.run_id], ARRAY[l.tenant_id], ARRAY[l.task_id], ARRAY[v_handler], NULL, '{1}', NULL, NULL, NULL,
-                                 NULL, NULL, NULL, NULL, NULL, NULL, NULL);
+    PERFORM @schema@.create_runs(t,
+        ARRAY[@schema@.make_run(l.run_id, l.tenant_id, l.task_id, v_handler, p_max_attempts => 1)]);
     PERFORM @schema@.end_lost_run(t, l);
     INSERT INTO @schema@.entities AS e (key, run_id, updated_at, tenant_id, handler, label, version)
     VALUES (l.key, l.run_id, l.ended_at, l.tenant_id, v_handler, p_label, (l.facts ->> 'number')::bigint)

@@ -3,34 +3,32 @@
 -- hold_for_flow: registers parked runs that this transaction has just created, in array order. A retry keeps the position of its
 -- submission. Unless it is fresh or has another input, it also remembers the run that it was merged into, but not a batch
 -- from which it got a result of its own. The retry of a run from before flow control precedes every queued submission.
-CREATE OR REPLACE FUNCTION @schema@.hold_for_flow(t timestamptz, p_items integer[], p_run_ids uuid[], p_tenants text[], p_handlers text[],
-    p_not_before timestamptz[], p_deadlines timestamptz[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[]) RETURNS void
+CREATE OR REPLACE FUNCTION @schema@.hold_for_flow(t timestamptz, p_runs @schema@.new_run[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     INSERT INTO @schema@.flow_runs (run_id, position, at, key, merged_into, item, batch_size, inherited, retry, state,
                                     tenant_id, handler, row_key, adopted)
-    SELECT p_run_ids[n],
-           coalesce(e.position, nextval('@schema@.flow_position_seq') - CASE WHEN p_prev[n] IS NULL THEN 0 ELSE 1::bigint << 52 END),
-           greatest(t, p_not_before[n]),
+    SELECT n.run_id,
+           coalesce(e.position, nextval('@schema@.flow_position_seq')
+                                - CASE WHEN n.prev_run_id IS NULL THEN 0 ELSE 1::bigint << 52 END),
+           greatest(t, n.not_before),
            CASE WHEN e.batch_size IS NOT NULL THEN e.key END, CASE WHEN e.rejoins THEN e.merged_into END, CASE WHEN e.rejoins THEN e.item END,
-           e.batch_size, (e.rejoins AND e.inherited) IS TRUE, p_prev[n] IS NOT NULL,
-           CASE WHEN p_not_before[n] > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining'
-                WHEN (SELECT r.after_undos_of IS NULL FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[n]) THEN 'new'
-                WHEN @schema@.awaited_run(p_run_ids[n]) IS NULL OR @schema@.is_ordered(p_handlers[n]) THEN 'new'
+           e.batch_size, (e.rejoins AND e.inherited) IS TRUE, n.prev_run_id IS NOT NULL,
+           CASE WHEN n.not_before > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining'
+                WHEN (SELECT r.after_undos_of IS NULL FROM @schema@.agent_runs r WHERE r.run_id = n.run_id) THEN 'new'
+                WHEN @schema@.awaited_run(n.run_id) IS NULL OR @schema@.is_ordered(n.handler) THEN 'new'
                 ELSE 'delayed' END, -- in the queue, it would reserve a token that other runs can use
-           p_tenants[n], p_handlers[n], e.row_key, e.adopted
-    FROM unnest(p_items) n
+           n.tenant_id, n.handler, e.row_key, e.adopted
+    FROM unnest(p_runs) WITH ORDINALITY n
     LEFT JOIN LATERAL (SELECT x.*, x.merged_into IS NOT NULL AND (x.item IS NOT NULL OR NOT @schema@.is_batch(x.merged_into))
-                              AND p_fresh[n] IS NOT TRUE AND @schema@.same_value(p_inputs[n],
+                              AND n.fresh IS NOT TRUE AND @schema@.same_value(n.input,
                                   (SELECT @schema@.whole_input(d.input, d.input_parts) FROM @schema@.run_data d WHERE d.run_id = x.run_id)) AS rejoins
-                       FROM @schema@.flow_runs x WHERE x.run_id = p_prev[n] OFFSET 0) e ON true
-    ORDER BY n;
-    IF num_nonnulls(VARIADIC p_prev) > 0 THEN
-        PERFORM @schema@.move_stops(array_agg(p_run_ids[n]), array_agg(p_prev[n])) FROM unnest(p_items) n;
-    END IF;
-    IF num_nonnulls(VARIADIC p_deadlines) > 0 THEN
-        INSERT INTO @schema@.timers (run_id, at) SELECT p_run_ids[n], p_deadlines[n] FROM unnest(p_items) n WHERE p_deadlines[n] IS NOT NULL;
-    END IF;
+                       FROM @schema@.flow_runs x WHERE x.run_id = n.prev_run_id OFFSET 0) e ON true
+    ORDER BY n.ordinality;
+    PERFORM @schema@.move_stops(array_agg(n.run_id), array_agg(n.prev_run_id)) FROM unnest(p_runs) n
+    HAVING count(n.prev_run_id) > 0;
+    INSERT INTO @schema@.timers (run_id, at)
+    SELECT n.run_id, n.deadline FROM unnest(p_runs) n WHERE n.deadline IS NOT NULL;
 END $$;
 
 -- rejoin_debounced: the retry f of a replaced run must not execute its older input after the newer one. It does so only if the

@@ -61,9 +61,10 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     n record;
 BEGIN
-    SELECT array_agg(u.run_id) AS run_ids, array_agg(f.tenant_id) AS tenants, array_agg('batch:' || u.run_id) AS tasks,
-           array_agg(f.handler) AS handlers, array_agg(m.priority) AS priorities, array_agg(m.attempts) AS attempts,
-           array_agg(u.input) AS inputs, array_agg(m.traceparent) AS traceparents, array_agg(jsonb_build_object('batch_size', f.batch_size)) AS details
+    SELECT array_agg(u.run_id) AS run_ids,
+           array_agg(@schema@.make_run(u.run_id, f.tenant_id, 'batch:' || u.run_id, f.handler,
+               p_priority => m.priority, p_max_attempts => m.attempts, p_input => u.input,
+               p_traceparent => m.traceparent, p_detail => jsonb_build_object('batch_size', f.batch_size))) AS runs
     INTO n
     FROM unnest(p_run_ids, p_inputs) AS u(run_id, input)
     CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = u.run_id OFFSET 0) f
@@ -76,9 +77,9 @@ BEGIN
     IF n.run_ids IS NULL THEN
         RETURN '{}';
     END IF;
-    INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id) SELECT * FROM unnest(n.tenants, n.tasks, n.run_ids);
-    PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, NULL, NULL, NULL, NULL, NULL,
-                                 n.inputs, NULL, n.traceparents, NULL, n.details, p_new_tasks => true);
+    INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
+    SELECT u.tenant_id, u.task_id, u.run_id FROM unnest(n.runs) u;
+    PERFORM @schema@.create_runs(t, n.runs, p_new_tasks => true);
     UPDATE @schema@.flow_runs f SET state = 'admitted', at = t WHERE f.run_id = ANY (n.run_ids);
     UPDATE @schema@.flow_runs m SET unreadable_at = NULL WHERE m.merged_into = ANY (n.run_ids) AND m.unreadable_at IS NOT NULL;
     RETURN n.run_ids;

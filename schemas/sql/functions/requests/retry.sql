@@ -72,6 +72,7 @@ DECLARE
     v_timeout text;
     v_item    integer;
     v_last    uuid;
+    v_runs    @schema@.new_run[];
     h         record;
 BEGIN
     PERFORM @schema@.check_records('retry', p_tenant, v_tasks, v_keys);
@@ -154,33 +155,17 @@ BEGIN
     -- Write. The run before may have ended since the clock was read.
     t := clock_timestamp();
     IF v_new IS NOT NULL THEN
-        SELECT array_agg(p_new_run_id[k.n] ORDER BY k.ord) AS run_ids, array_agg(r.tenant_id ORDER BY k.ord) AS tenants,
-               array_agg(r.task_id ORDER BY k.ord) AS tasks, array_agg(r.handler ORDER BY k.ord) AS handlers,
-               array_agg(r.priority ORDER BY k.ord) AS priorities,
-               array_agg(CASE WHEN r.attempts_unset IS NOT TRUE THEN r.max_attempts END ORDER BY k.ord) AS attempts,
-               array_agg(CASE WHEN r.deadline > t AND r.deadline_to_start IS NULL THEN r.deadline END ORDER BY k.ord) AS deadlines,
-               array_agg(NULL::timestamptz) AS not_before, array_agg(r.first_run_id ORDER BY k.ord) AS firsts,
-               array_agg(r.run_id ORDER BY k.ord) AS prevs, array_agg(coalesce(p_fresh[k.n], false) ORDER BY k.ord) AS fresh,
-               array_agg(@schema@.whole_input(d.input, d.input_parts) ORDER BY k.ord) AS inputs,
-               array_agg(d.labels ORDER BY k.ord) AS labels,
-               array_agg(d.kafka_record ORDER BY k.ord) AS kafka_records,
-               array_agg(coalesce(jsonb_set(coalesce(d.reply, '{}'), '{headers}', p_reply[k.n] -> 'headers'), d.reply)
-                         ORDER BY k.ord) AS replies,
-               array_agg(coalesce(p_traceparent[k.n], d.traceparent) ORDER BY k.ord) AS traceparents,
-               array_agg(CASE WHEN p_traceparent[k.n] IS NULL THEN d.tracestate ELSE p_tracestate[k.n] END
-                         ORDER BY k.ord) AS tracestates,
-               array_agg(v_detail[k.n] ORDER BY k.ord) AS details
-        INTO h
-        FROM unnest(v_new) WITH ORDINALITY AS k(n, ord)
-        JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[v_prev[k.n]])
-        JOIN @schema@.run_data d ON d.run_id = ANY (ARRAY[r.run_id]);
+        FOREACH v_item IN ARRAY v_new LOOP
+            v_runs := v_runs || @schema@.retry_of(t, v_prev[v_item], p_new_run_id[v_item], v_detail[v_item],
+                p_fresh[v_item], p_reply[v_item] -> 'headers', p_traceparent[v_item], p_tracestate[v_item]);
+        END LOOP;
+        SELECT array_agg(n.run_id) AS run_ids, array_agg(n.first_run_id) AS firsts, array_agg(n.prev_run_id) AS prevs
+        INTO h FROM unnest(v_runs) n;
         PERFORM @schema@.decide_signals(v_prev[k.n], p_decisions[k.n]) FROM unnest(v_new) AS k(n) WHERE p_decisions[k.n] <> '[]';
         PERFORM @schema@.decide_signals(v_prev[k.n], @schema@.signal_decisions(v_prev[k.n], p_reuse_signals[k.n]))
         FROM unnest(v_new) AS k(n) WHERE p_reuse_signals[k.n] IS NOT NULL;
         PERFORM @schema@.end_waiting_run(t, v_prev[n], 'retry', p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
-        PERFORM @schema@.create_runs(t, h.run_ids, h.tenants, h.tasks, h.handlers, h.priorities, h.attempts, h.deadlines,
-            h.not_before, h.firsts, h.prevs, h.fresh, h.inputs, h.labels, h.traceparents, h.tracestates, h.details,
-            p_kafka_records => h.kafka_records, p_replies => h.replies);
+        PERFORM @schema@.create_runs(t, v_runs);
         PERFORM @schema@.pass_keys(t, v_prev[n], p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
         PERFORM @schema@.pass_task(v_prev[n], p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
         PERFORM @schema@.queue_by_key(array_agg(u.run_id), array_agg(k.key), array_agg(k.max_running))

@@ -65,6 +65,7 @@ DECLARE
     v_plain     boolean;   -- every item is a new task under a new key, with nothing else to do
     v_oldest    timestamptz;
     v_events    @schema@.new_event[];
+    v_runs      @schema@.new_run[];
     t           timestamptz;
     i           integer;
     s           @schema@.submission;
@@ -233,9 +234,12 @@ BEGIN
     IF cardinality(v_unusual) > 0 THEN
         PERFORM @schema@.close_for_submissions(t, ARRAY(SELECT unnest(v_unusual) INTERSECT SELECT unnest(v_new)), p_tenant, p_task);
     END IF;
-    PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
-        NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, v_detail, v_new, v_plain, v_attempt, p_owner, t + v_ttl,
-        p_kafka_record, p_reply);
+    FOREACH i IN ARRAY v_new LOOP
+        v_runs := v_runs || ROW(p_run_id[i], p_tenant[i], p_task[i], p_handler[i], p_priority[i], p_max_attempts[i],
+            p_deadline[i], p_not_before[i], NULL, NULL, false, p_input[i], p_labels[i], p_traceparent[i],
+            p_tracestate[i], p_kafka_record[i], p_reply[i], v_detail[i], v_attempt[i])::@schema@.new_run;
+    END LOOP;
+    PERFORM @schema@.create_runs(t, v_runs, v_plain, p_owner, t + v_ttl);
     PERFORM @schema@.keep_requests(t, 'submit', p_tenant, v_keys, p_digest, p_source, p_task, v_run, v_outcome, v_detail, p_by);
     IF v_plain THEN
         RETURN QUERY

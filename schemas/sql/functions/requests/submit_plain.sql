@@ -53,7 +53,7 @@ BEGIN
     INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate, kafka_record, reply)
     VALUES (p_run_id, p_input, p_labels, p_traceparent, p_tracestate, p_kafka_record, p_reply);
     IF p_labels <> '{}' THEN
-        PERFORM @schema@.index_labels(t, '{1}', ARRAY[p_run_id], ARRAY[p_labels]);
+        PERFORM @schema@.index_labels(t, ARRAY[p_run_id], ARRAY[p_labels]);
     END IF;
     INSERT INTO @schema@.worker_leases (run_id, owner, epoch, expires_at, updated_at, handler)
     VALUES (p_run_id, p_owner, v_leased::integer, coalesce(t + p_ttl_ms * interval '1 millisecond', 'epoch'), t,

@@ -76,13 +76,12 @@ BEGIN
         SELECT h.tenant_id, h.task_id, h.run_id FROM hooks h ORDER BY 1, 2
         ON CONFLICT DO NOTHING RETURNING active_run_id)
     SELECT array_agg(h.run_id) AS run_ids, array_agg(h.tenant_id) AS tenants, array_agg(h.task_id) AS tasks,
-           array_agg(h.handler) AS handlers, array_agg(h.priority) AS priorities, array_agg(h.input) AS inputs,
-           array_agg(h.labels) AS labels, array_agg(h.traceparent) AS traceparents, array_agg(h.tracestate) AS tracestates,
-           array_agg(jsonb_build_object('failed_run_id', h.failed)) AS details
+           array_agg(@schema@.make_run(h.run_id, h.tenant_id, h.task_id, h.handler, p_priority => h.priority,
+               p_input => h.input, p_labels => h.labels, p_traceparent => h.traceparent,
+               p_tracestate => h.tracestate, p_detail => jsonb_build_object('failed_run_id', h.failed))) AS runs
     INTO n FROM hooks h WHERE h.run_id IN (SELECT c.active_run_id FROM created c);
     IF n.run_ids IS NOT NULL THEN
-        PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, NULL, NULL, NULL, NULL, NULL, NULL,
-                                     n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
+        PERFORM @schema@.create_runs(t, n.runs);
         -- Its calls can be held (hook_rivals()), and its success marks a child (commit_endings()).
         UPDATE @schema@.agent_runs r SET below_retry = true, plain = NULL WHERE r.run_id = ANY (n.run_ids);
         PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);

@@ -1,12 +1,13 @@
 -- The index of labels. Internal.
 
-CREATE OR REPLACE FUNCTION @schema@.index_labels(p_t timestamptz, p_items integer[], p_run_ids uuid[], p_labels jsonb[]) RETURNS void
+CREATE OR REPLACE FUNCTION @schema@.index_labels(p_t timestamptz, p_run_ids uuid[], p_labels jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     -- A direct caller of submit() can pass any JSON, and texts that are too long for an index.
     INSERT INTO @schema@.run_labels (run_id, created_at, label)
-    SELECT DISTINCT p_run_ids[n], p_t, left(x.label, 600)
-    FROM unnest(p_items) n, jsonb_each_text(CASE WHEN jsonb_typeof(p_labels[n]) = 'object' THEN p_labels[n] END) l,
+    SELECT DISTINCT n.run_id, p_t, left(x.label, 600)
+    FROM unnest(p_run_ids, p_labels) AS n(run_id, labels),
+         jsonb_each_text(CASE WHEN jsonb_typeof(n.labels) = 'object' THEN n.labels END) l,
          unnest(ARRAY[l.key, l.key || '=' || l.value]) AS x(label)
     WHERE x.label IS NOT NULL;
 END $$;

@@ -103,10 +103,10 @@ BEGIN
         WHERE NOT v_late AND NOT v_overlaps
         ON CONFLICT DO NOTHING;
         IF FOUND THEN
-            PERFORM @schema@.create_runs(t, p_run_ids[n:n], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
-                ARRAY[s.max_attempts], ARRAY[v_expires], ARRAY[CASE WHEN s.jitter_ms > 0 THEN v_due END],
-                NULL, NULL, NULL, p_inputs[n:n], ARRAY[jsonb_build_object('schedule', s.name)],
-                NULL, NULL, NULL);
+            PERFORM @schema@.create_runs(t, ARRAY[@schema@.make_run(p_run_ids[n], s.tenant_id, v_task, s.handler,
+                p_priority => s.priority, p_max_attempts => s.max_attempts, p_deadline => v_expires,
+                p_not_before => CASE WHEN s.jitter_ms > 0 THEN v_due END, p_input => p_inputs[n],
+                p_labels => jsonb_build_object('schedule', s.name))]);
             PERFORM @schema@.queue_firing(s, p_run_ids[n]) WHERE @schema@.queues_firings(s);
             UPDATE @schema@.agent_runs r SET deadline_to_start = true WHERE r.run_id = p_run_ids[n] AND v_expires IS NOT NULL;
             UPDATE @schema@.agent_runs r SET failing_since = v_failing_since WHERE r.run_id = p_run_ids[n] AND v_failing_since IS NOT NULL;
