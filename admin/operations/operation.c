@@ -2,6 +2,7 @@
 #include "admin/query_int.h"
 #include "admin/repair.h"
 #include "fence/calls/ledger.h"
+#include "fence/calls/undone.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/intent.h"
 #include "schemas/messages/rate_key.h"
@@ -309,11 +310,10 @@ static struct span plain_request(struct admin *a, struct span id, const struct j
                : SPAN_NULL;
 }
 
-// What the undoing tool is told: as the operation's declaration says.
-static bool undo_body(const struct json_value *story, bool cancel, struct admin *a,
-                      struct span *ret)
+// Fills in `template` from the operation of `story`.
+static bool filled_body(const struct json_value *story, struct span template, struct admin *a,
+                        struct span *ret)
 {
-    const struct json_value *declaration = json_get(story, "declaration");
     const struct json_value *result = json_get(story, "result");
     const struct json_value *sent = sent_story(story, a);
     if (sent == NULL)
@@ -341,8 +341,6 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
         .null_is_result = json_bool(json_get(found.value, "has_result")) &&
                           (tool == NULL || tool->kind == TOOL_WORKER),
     };
-    struct span template =
-        json_text(json_get(declaration, cancel ? "remote_cancel_request" : "compensate_request"));
     struct span why = SPAN_NULL;
     if (!uuid_parse(json_text(json_get(story, "run_id")), &source.run_id) ||
         !undo_request(template, &source, a->arena, ret, &why)) {
@@ -351,6 +349,32 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
         return false;
     }
     return true;
+}
+
+// What the undoing tool is told: as the operation's declaration says.
+static bool undo_body(const struct json_value *story, bool cancel, struct admin *a,
+                      struct span *ret)
+{
+    struct span template = value_text(json_get(story, "declaration"),
+                                      cancel ? "remote_cancel_request" : "compensate_request");
+    if (!span_eq_text(template, UNDO_OWN_TEMPLATE))
+        return filled_body(story, template, a, ret);
+    const struct undone_query undo = {value_text(story, "operation_id")};
+    struct admin_reply found = admin_query(
+        a, &query_lookup, value_with_text(a->arena, NULL, "operation", undo.operation_id));
+    template = plain_request(a, undo.operation_id, found.value);
+    struct undone_call *call;
+    size_t n = 0;
+    if (!admin_call(a, &undone_values, &undo, NULL, a->arena, &call, &n))
+        return false;
+    if (n == 0 || span_is_null(template)) {
+        admin_fail(a, OUTCOME_INVALID, "pass the body with --request", "%s",
+                   n == 0 ? UNDO_WITHOUT_CALL : "cannot read or decrypt the undo's request");
+        return false;
+    }
+    struct span text;
+    story = load_story(a, call->operation_id, false, &text);
+    return story != NULL && filled_body(story, template, a, ret);
 }
 
 struct admin_reply admin_op_compensate(struct admin *a, struct op_act asked, struct span body,

@@ -1,9 +1,15 @@
 // fence/calls/ledger_undo.c: descriptor rows of the calls about undoing.
 #include "fence/calls/ledger.h"
+#include "fence/calls/undone.h"
 
-#define LIST(member) DB_SCALAR(struct ledger_undo_list, member)
+struct due_query {
+    struct ledger_undo_list which;
+    bool references;
+};
+#define LIST(member) DB_SCALAR_AS(#member, struct due_query, which.member)
 static const struct db_param due_params[] = {LIST(limit), LIST(tools), LIST(after_tool),
-                                             LIST(after_operation)};
+                                             LIST(after_operation),
+                                             DB_SCALAR(struct due_query, references)};
 #define DUE(member) DB_COLUMN(struct ledger_undo, member)
 static const struct db_column due_columns[] = {
     DUE(operation_id), DUE(kind),    DUE(tool_name),    DUE(undo_tool),    DUE(run_id),
@@ -16,7 +22,8 @@ static const struct db_call undo_due = DB_CALL("undo_due", due_params, due_colum
 enum outcome ledger_undo_due(struct fence *lane, const struct ledger_undo_list *which,
                              struct arena *arena, struct ledger_undo **ret_rows, size_t *ret_n)
 {
-    enum outcome outcome = fence_call(lane, &undo_due, which, NULL, arena, ret_rows, ret_n);
+    const struct due_query query = {*which, true};
+    enum outcome outcome = fence_call(lane, &undo_due, &query, NULL, arena, ret_rows, ret_n);
     for (size_t i = 0; outcome == OUTCOME_OK && i < *ret_n; i++) {
         struct ledger_undo *row = &(*ret_rows)[i];
         row->sealed_why =
@@ -94,5 +101,5 @@ enum outcome ledger_continue_rollbacks(struct fence *lane, struct db_texts opera
 }
 
 const struct db_call *const ledger_undo_calls[] = {&undo_due, &op_compensate, &undo_refused,
-                                                   &continue_rollbacks};
+                                                   &continue_rollbacks, &undone_values};
 const size_t ledger_undo_call_n = COUNT_OF(ledger_undo_calls);

@@ -200,6 +200,8 @@ static void on_begin(struct worker_call *call)
     struct json_node *o = json_new_object(b);
     json_put_text(b, o, "tool", c->tool_name);
     json_put_raw(b, o, "request", d->body);
+    if (!span_is_null(d->undone))
+        json_put_raw(b, o, "undone", d->undone);
     json_put_text(b, o, "operation_id", d->shown_id);
     json_put_text(b, o, "key", c->external_key);
     json_put_text(b, o, "tenant_id", c->tenant_id);

@@ -8,6 +8,7 @@
 #include "base/ending.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "outbox/dispatch/undone_int.h"
 #include "base/stop_point.h"
 #include "fence/calls/idle.h"
 
@@ -121,7 +122,23 @@ static enum outcome ask_until_answered(struct claimer *c, enum ledger_kind kind,
     return outcome;
 }
 
-void claim_set_out(struct outbox *outbox, const struct worker_build *build,
+// False: it was not sent, and settle has it.
+static bool load_undone(struct dispatch *d, struct fence *lane)
+{
+    if (lane == NULL || d->tool->config->kind != TOOL_WORKER) {
+        return true;
+    }
+    struct span why = undone_load(d->outbox, lane, d->tool, d->claim.operation_id,
+                                  d->claim.declaration.text, d->arena, &d->undone);
+    if (!span_is_null(why)) {
+        dispatch_not_sent(d, "undone_call", arena_dup_text(d->arena, why));
+        return false;
+    }
+    atomic_fetch_add(&d->tool->request_bytes, d->undone.n);
+    return true;
+}
+
+void claim_set_out(struct outbox *outbox, struct fence *lane, const struct worker_build *build,
                    struct span owner, const struct ledger_claimed *row,
                    int64_t claimed_us, bool registers)
 {
@@ -132,6 +149,8 @@ void claim_set_out(struct outbox *outbox, const struct worker_build *build,
     struct dispatch *d = dispatch_new(outbox, tool, owner, row, claimed_us);
     if (tool == NULL) { // named by a hint, and declared here when it was named: cannot be
         dispatch_not_sent(d, "no_such_tool", "this pod does not declare the tool");
+    } else if (!load_undone(d, lane)) {
+        return;
     } else if (outbox->config->failover.mode != FAILOVER_STRICT &&
                !span_eq_text(d->claim.capability, "safe_to_repeat")) {
         claim_ack_ask(d, registers);
@@ -175,7 +194,8 @@ bool claim_ask(struct claimer *c, const struct worker_build *build,
     }
     for (size_t i = 0; i < *ret_n; i++) {
         if ((*ret_rows)[i].outcome == OUTCOME_CLAIMED) {
-            claim_set_out(c->outbox, build, claim->owner, &(*ret_rows)[i], asked_us, false);
+            claim_set_out(c->outbox, c->lane, build, claim->owner, &(*ret_rows)[i], asked_us,
+                          false);
         }
     }
     return true;

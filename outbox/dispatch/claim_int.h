@@ -47,7 +47,8 @@ MUST_CHECK bool claim_ask(struct claimer *c, const struct worker_build *build,
                           enum ledger_kind kind, struct ledger_claim *claim,
                           struct ledger_claimed **ret_rows, size_t *ret_n);
 // Passes a claimed operation on to be sent. Thread: any.
-void claim_set_out(struct outbox *outbox, const struct worker_build *build,
+// `lane` is NULL for the claim of a commit, which is never that of a rollback's undo.
+void claim_set_out(struct outbox *outbox, struct fence *lane, const struct worker_build *build,
                    struct span owner, const struct ledger_claimed *row,
                    int64_t claimed_us, bool registers);
 // Reserves capacity for up to `wanted` calls to any of the tools, and returns how many. The caller

@@ -54,5 +54,5 @@ void outbox_unreserve_call(struct outbox *outbox, const struct worker_build *bui
 void outbox_send_call(struct outbox *outbox, const struct worker_build *build, struct span owner,
                       const struct ledger_claimed *claim, int64_t asked_us)
 {
-    claim_set_out(outbox, build, owner, claim, asked_us, true);
+    claim_set_out(outbox, NULL, build, owner, claim, asked_us, true);
 }

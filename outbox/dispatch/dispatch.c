@@ -105,7 +105,7 @@ void dispatch_free(struct dispatch *d)
 {
     if (!d->is_copy && d->tool != NULL) {
         atomic_fetch_sub(&d->tool->first->in_flight, 1);
-        atomic_fetch_sub(&d->tool->request_bytes, d->claim.request_body.text.n);
+        atomic_fetch_sub(&d->tool->request_bytes, d->claim.request_body.text.n + d->undone.n);
         metric_move(METRIC_REQUESTS_IN_FLIGHT, LABELS(d->tool->config->name), -1);
     }
     if (!d->is_copy) {

@@ -77,6 +77,7 @@ struct dispatch {
     bool key_is_shared;   // an earlier run of its submission may have been sent under its key
     struct span shown_id; // what the remote is told as the operation's name
     struct span body;     // canonical bytes of the request
+    struct span undone;   // see undone_load()
     const char *url;      // of the request, for kind = http
 
     enum verdict verdict;

@@ -17,6 +17,7 @@
 #include "fence/poll_filter.h"
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/mcp/mcp_int.h"
+#include "outbox/dispatch/undone_int.h"
 #include "outbox/reconcile/undo_int.h"
 #include "schemas/messages/omitted.h"
 #include "schemas/protect/mask.h"
@@ -123,7 +124,13 @@ static void ask(struct reconciler *r, struct question *q)
         return;
     }
     if (tool->lookup) {
-        worker_lookup(q);
+        struct span why = undone_load(r->outbox, r->lane, q->tool, q->row.operation_id,
+                                      q->row.declaration.text, q->arena, &q->undone);
+        if (span_is_null(why)) {
+            worker_lookup(q);
+        } else {
+            not_asked(q, arena_dup_text(q->arena, why));
+        }
         return;
     }
     const char *url = query_url(tool, &q->row, q->arena);

@@ -26,6 +26,7 @@ struct question {
     struct span owner;
     struct ledger_question row;
     int64_t until_us; // of its claim
+    struct span undone; // see undone_load()
 
     enum finding finding;
     struct span remote_id;

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "outbox/dispatch/undone_int.h"
 #include "outbox/reconcile/reconcile_int.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/undo.h"
@@ -58,13 +59,27 @@ static void note(const struct ledger_undo_act *act, const char *outcome, struct 
               LOG_SPAN("tool", act->tool), LOG_SPAN("detail", detail));
 }
 
+static struct undone_call effect_of(const struct ledger_undo *due)
+{
+    return (struct undone_call){.operation_id = due->operation_id,
+                                .tool_name = due->tool_name,
+                                .run_id = due->run_id,
+                                .tenant_id = due->tenant_id,
+                                .task_id = due->task_id,
+                                .step_id = due->step_id,
+                                .request_body = due->request_body,
+                                .remote_id = due->remote_id,
+                                .result = due->result,
+                                .external_key = due->external_key,
+                                .declaration = due->declaration};
+}
+
 // True: the act is whole. A request that lacks what only the remote can tell may lack it no more
 // once the operation is not being sent any more: then it is left for the next look.
 static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger_undo_act *ret,
                  bool *ret_refused, struct arena *arena)
 {
     const struct tool *by = tools_find(u->outbox, due->undo_tool);
-    const struct tool *undone = tools_find(u->outbox, due->tool_name);
     *ret_refused = false;
     *ret = (struct ledger_undo_act){.operation_id = due->operation_id,
                                     .kind = due->kind,
@@ -75,33 +90,34 @@ static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger
     if (by == NULL) {
         return false;
     }
-    const struct config_tool *effect =
-        tool_declared(undone == NULL ? by->config : undone->config, due->declaration.text, arena);
-    struct span key = tool_key(effect, due->external_key, arena);
-    if (span_is_null(key)) { // still due, too
+    struct undone_call effect = effect_of(due), *call = &effect;
+    const struct tool *undone = tools_find(u->outbox, due->tool_name);
+    struct span template = span_of(request_of(
+        tool_declared((undone != NULL ? undone : by)->config, due->declaration.text, arena),
+        due->kind));
+    struct span unreadable = due->sealed_why;
+    if (span_is_null(unreadable) && span_eq_text(template, UNDO_OWN_TEMPLATE)) {
+        template = due->request_body.text;
+        unreadable = undone_read(u->lane, due->operation_id, arena, &call);
+    }
+    if (!span_is_null(unreadable)) { // still due: a pod with the key makes it
+        log_event(LOG_ERROR, "undo.sealed", LOG_SPAN("operation_id", due->operation_id),
+                  LOG_SPAN("detail", unreadable));
+        return false;
+    }
+    if (call == NULL) {
+        ret->by = SPAN_LIT(UNDO_WITHOUT_CALL);
+        *ret_refused = true;
+        return false;
+    }
+    const struct undo_source source = undone_source(u->outbox, call, by, arena);
+    if (span_is_null(source.key)) { // still due, too
         log_event(LOG_ERROR, "undo.key_secret", LOG_SPAN("operation_id", due->operation_id),
                   LOG_TEXT("detail", "this pod's key_secret for the tool differs from the one used for the operation's key"));
         return false;
     }
-    if (!span_is_null(due->sealed_why)) { // still due: a pod with the key makes it
-        log_event(LOG_ERROR, "undo.sealed", LOG_SPAN("operation_id", due->operation_id),
-                  LOG_SPAN("detail", due->sealed_why));
-        return false;
-    }
-    const struct undo_source source = {
-        .operation_id = effect->key_length > 0 ? key : due->operation_id, // as it was told
-        .key = key,
-        .tenant_id = due->tenant_id,
-        .task_id = due->task_id,
-        .step_id = due->step_id,
-        .run_id = due->run_id,
-        .remote_id = due->remote_id,
-        .request = due->request_body.text,
-        .result = due->result.text,
-        .null_is_result = effect->kind == TOOL_WORKER,
-    };
     struct span body, why = SPAN_NULL;
-    if (!undo_request(span_of(request_of(effect, due->kind)), &source, arena, &body, &why)) {
+    if (!undo_request(template, &source, arena, &body, &why)) {
         ret->by = why;
         *ret_refused = !span_eq_text(due->status, "dispatching");
         return false;

@@ -37,6 +37,8 @@ static void on_begin(struct worker_call *call)
     struct json_node *o = json_new_object(b);
     json_put_text(b, o, "tool", row->tool_name);
     json_put_raw(b, o, "request", row->request_body.text);
+    if (!span_is_null(q->undone))
+        json_put_raw(b, o, "undone", q->undone);
     json_put_text(b, o, "operation_id",
                   q->declared->key_length > 0 ? row->external_key : row->operation_id);
     json_put_text(b, o, "key", row->external_key);

@@ -3,6 +3,7 @@
 
 #include "pool/handlers/undos_int.h"
 #include "schemas/codec/canon.h"
+#include "schemas/codec/json_ref.h"
 #include "schemas/messages/intent.h"
 #include "schemas/messages/message.h"
 
@@ -29,7 +30,7 @@ static bool add_undo(struct reading *r, const struct json_value *v, struct fence
     undo.body.text = request != NULL ? canon_write(request, r->arena) : SPAN_LIT("{}");
     undo.digest = is_event ? child_digest(entity, undo.body.text, r->arena)
                            : digest_canonical(undo.body.text, r->arena);
-    undos_register(&undo, position, r->arena);
+    undos_register(&undo, position, json_has_ref(request), r->arena);
     r->d->intents[r->d->intent_n++] = undo;
     return true;
 }

@@ -4,14 +4,19 @@
 #include "pool/run/history_int.h"
 #include "schemas/codec/json.h"
 #include "schemas/messages/intent.h"
+#include "schemas/messages/undo.h"
 
-void undos_register(struct fence_intent *undo, struct undo_position position, struct arena *arena)
+void undos_register(struct fence_intent *undo, struct undo_position position, bool references,
+                    struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *declaration = json_new_object(b);
     json_put_bool(b, declaration, "declared", true);
     json_put_text(b, declaration, "compensate_tool", undo->tool);
-    json_put_text(b, declaration, "compensate_request", SPAN_LIT("{\"$ref\":\"/request\"}"));
+    json_put_text(b, declaration, "compensate_request",
+                  span_of(references ? UNDO_OWN_TEMPLATE : "{\"$ref\":\"/request\"}"));
+    if (references)
+        json_put_bool(b, declaration, "references", true);
     if (!span_is_null(position.call))
         json_put_text(b, declaration, "call", position.call);
     if (!span_is_null(position.after)) {

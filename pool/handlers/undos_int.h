@@ -14,8 +14,10 @@ struct undo_position {
     int64_t nth;       /* the work's number since that operation, from 1 */
 };
 
-/* Turns an intent for the undo's tool and request into the undo's registration. */
-void undos_register(struct fence_intent *undo, struct undo_position position, struct arena *arena);
+/* Turns an intent for the undo's tool and request into the undo's registration.
+ * `references`: the request has some, which a rollback resolves. */
+void undos_register(struct fence_intent *undo, struct undo_position position, bool references,
+                    struct arena *arena);
 
 /* Removes the compensation from a call's declaration, because a registered undo replaces it. */
 void undos_drop_declared(struct fence_intent *call, struct arena *arena);

@@ -9,6 +9,17 @@ bool json_is_ref(const struct json_value *v)
            span_starts_with(target, SPAN_LIT("#/steps/"));
 }
 
+bool json_has_ref(const struct json_value *v)
+{
+    if (!json_is(v, JSON_ARRAY) && !json_is(v, JSON_OBJECT))
+        return false;
+    for (struct json_iter it = json_iter(v); json_next(&it);) {
+        if (json_has_ref(it.value))
+            return true;
+    }
+    return json_is_ref(v);
+}
+
 struct span json_ref_pointer(const struct json_value *v)
 {
     return json_count(v) == 1 ? json_text(json_get(v, "$ref")) : SPAN_NULL;

@@ -15,6 +15,8 @@ struct json_ref_fault {
 /* True when v is meant as a reference, well formed or not. The "$ref" of a JSON Schema, such as
  * "#/$defs/Line" or a URL, is ordinary data. */
 bool json_is_ref(const struct json_value *v);
+/* Whether v is a reference or contains one. */
+bool json_has_ref(const struct json_value *v);
 /* The pointer of a well formed one, which has no other member; else the null span. */
 struct span json_ref_pointer(const struct json_value *v);
 

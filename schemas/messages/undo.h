@@ -15,6 +15,11 @@
 #include "base/span.h"
 #include "base/uuid.h"
 
+/* The compensate_request of a registered undo whose own request has references, and so is the
+ * template. Release 0.10.0 refuses this value, so it never sends the references as data. */
+#define UNDO_OWN_TEMPLATE "{\"$ref\":\"/template\"}"
+#define UNDO_WITHOUT_CALL "the undo of a step cannot have references ($ref), because it undoes no call"
+
 struct undo_source {
     struct span operation_id, key, tenant_id, task_id, step_id;
     struct uuid run_id;

@@ -51,6 +51,7 @@ DECLARE
         "tool_key_hold": "w", "tenant_pause": "o", "admin_queues": "wov", "admin_outages": "wov",
         "admin_rollups": "wov", "admin_rollup": "wov",
         "converge": "wo", "compensate": "wo", "undo_due": "wo", "undo_refused": "w", "continue_rollbacks": "w",
+        "undone_values": "wo",
         "admin_rollback": "o", "admin_correct": "o", "admin_retry_facts": "wo", "admin_journal": "wov",
         "admin_live": "wo", "admin_reply_rows": "wo",
         "resolve_not_sent": "o", "admin_retry_now": "wo",

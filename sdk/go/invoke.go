@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -53,6 +54,9 @@ func (a *App) answer(ctx context.Context, verb string, call *wire.Call, reply wi
 		ID: call.OperationID, Key: call.Key, Attempt: call.Attempt, TenantID: call.TenantID, TaskID: call.TaskID,
 		RunID: call.RunID, Traceparent: call.Traceparent, Epoch: call.Epoch, RequestDigest: call.RequestDigest,
 		RemoteID: call.RemoteID,
+	}
+	if undone := call.Undone; undone != nil {
+		op.Undone = &UndoneCall{jsonvalue.Restored(undone.Request), jsonvalue.Restored(undone.Result), undone.Key, undone.RemoteID}
 	}
 	ids := Invocation{TenantID: op.TenantID, TaskID: op.TaskID, RunID: op.RunID, Traceparent: op.Traceparent, Operation: op}
 	from := &origin{invocation: ids.as("tool", call.Tool)}

@@ -45,8 +45,20 @@ type Operation struct {
 	RequestDigest string
 	// RemoteID is, in a lookup, the ID that the tool reported with [Accepted].
 	RemoteID string
+	// Undone is, in the undo of a call, that call. Otherwise it is nil.
+	Undone *UndoneCall
 
 	exchange *exchange
+}
+
+// UndoneCall is the call that an undo reverses.
+type UndoneCall struct {
+	Request json.RawMessage
+	// Result is null if it is not known, or was too large to keep.
+	Result json.RawMessage
+	// Key is the idempotency key that the service received.
+	Key      string
+	RemoteID string
 }
 
 // ToolOpts are options of the section [tool.NAME]. A zero field has the pod's default.

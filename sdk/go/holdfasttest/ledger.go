@@ -49,10 +49,11 @@ type Call struct {
 	intent      *wire.Intent
 	held        bool // because it may repeat an earlier effect
 	detached    bool
-	registered  *wire.Undo // by the task
-	nth         int        // orders the undos that new code has added after one effect
-	step        string     // of an undo: its step, if that last executed before the undo was sent
-	undo        *Call      // its compensation
+	registered  *wire.Undo   // by the task
+	nth         int          // orders the undos that new code has added after one effect
+	step        string       // of an undo: its step, if that last executed before the undo was sent
+	undo        *Call        // its compensation
+	reverses    *wire.Undone // of a compensation: what its function is told about the call
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
 	gone, stands bool
 
@@ -197,6 +198,7 @@ func (t *task) invocation(call *Call, attempt int) *wire.Call {
 	return &wire.Call{
 		Tool: call.Tool, Request: call.Request, OperationID: call.Key, Key: call.Key, Attempt: attempt, TenantID: "default",
 		TaskID: t.id, RunID: t.runID, Epoch: 1, RemoteID: call.RemoteID, StartBeforeMS: never, MaxAttempts: t.attemptsOf(call),
+		Undone: call.reverses,
 	}
 }
 

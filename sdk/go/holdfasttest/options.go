@@ -58,6 +58,20 @@ func compensationRequest(template string, original map[string]any) (json.RawMess
 	return jsonvalue.Write(request), err
 }
 
+// remoteIDIn returns the service's ID in a result, or "". The pointer is the tool's option remote_id.
+func remoteIDIn(result json.RawMessage, pointer string) string {
+	if len(result) == 0 {
+		return ""
+	}
+	switch found, _ := at(jsonvalue.Parse(result), cmp.Or(pointer, "/id")); found := found.(type) {
+	case string:
+		return found
+	case json.Number:
+		return found.String()
+	}
+	return ""
+}
+
 // fill replaces each {"$ref": POINTER} in place.
 func fill(template, original any) (_ any, err error) {
 	switch template := template.(type) {
@@ -66,7 +80,10 @@ func fill(template, original any) (_ any, err error) {
 			template[i], err = fill(template[i], original)
 		}
 	case map[string]any:
-		if pointer, _ := template["$ref"].(string); len(template) == 1 && strings.HasPrefix(pointer, "/") {
+		if pointer, _ := template["$ref"].(string); strings.HasPrefix(pointer, "/") {
+			if len(template) > 1 {
+				return nil, errors.New("a reference must be an object whose only field is $ref")
+			}
 			return at(original, pointer)
 		}
 		for key, value := range template {
@@ -90,7 +107,7 @@ func at(value any, pointer string) (any, error) {
 			}
 		}
 		if !found {
-			return nil, fmt.Errorf("compensate_request refers to no value: %s", pointer)
+			return nil, fmt.Errorf("the request refers to no value: %s", pointer)
 		}
 	}
 	return value, nil

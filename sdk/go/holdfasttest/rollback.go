@@ -196,23 +196,39 @@ func (t *task) startUndo(call *Call, later []*Call) {
 }
 
 func (t *task) compensation(call *Call) (undo *Call, err error) {
-	if registered := call.registered; registered != nil {
-		name := call.Name + ".compensate"
-		if call.Tool != undoTool {
-			name = call.Name + ".undo.compensate"
-		}
-		undo = newCall(name, registered.Tool, call.runID, call.version)
-		undo.Request = jsonvalue.Ordered(registered.Request)
-		return undo, nil
+	remoteID := cmp.Or(remoteIDIn(call.Result, t.runner.option(call, "remote_id")), call.RemoteID)
+	reverses := &wire.Undone{Request: call.Request, Result: call.Result, Key: call.Key, RemoteID: remoteID}
+	if len(call.Result) == 0 || string(call.Result) == jsonvalue.Omitted {
+		reverses.Result = []byte("null")
 	}
-	undo = newCall(call.Name+".compensate", t.runner.option(call, "compensate_tool"), call.runID, call.version)
 	original := map[string]any{
 		"operation_id": call.Key, "key": call.Key, "tenant_id": "default", "task_id": t.id, "run_id": call.runID,
-		"step_id": call.Name, "remote_id": nil, "request": call.Request, "result": call.Result,
+		"step_id": call.Name, "request": call.Request, "result": call.Result,
 	}
-	if call.RemoteID != "" {
-		original["remote_id"] = call.RemoteID
+	if remoteID != "" {
+		original["remote_id"] = remoteID
 	}
-	undo.Request, err = compensationRequest(t.runner.option(call, "compensate_request"), original)
+	registered := call.registered
+	if registered == nil {
+		undo = newCall(call.Name+".compensate", t.runner.option(call, "compensate_tool"), call.runID, call.version)
+		undo.reverses = reverses
+		if remoteID == "" {
+			original["remote_id"] = nil
+		}
+		undo.Request, err = compensationRequest(t.runner.option(call, "compensate_request"), original)
+		return undo, err
+	}
+	name := call.Name + ".compensate"
+	if call.Tool != undoTool {
+		name = call.Name + ".undo.compensate"
+	}
+	undo = newCall(name, registered.Tool, call.runID, call.version)
+	if call.Tool == undoTool || strings.HasPrefix(undo.Tool, wire.EventPrefix) {
+		clear(original)
+	} else {
+		undo.reverses = reverses
+	}
+	undo.Request, err = compensationRequest(string(registered.Request), original)
+	undo.Request = jsonvalue.Ordered(undo.Request)
 	return undo, err
 }

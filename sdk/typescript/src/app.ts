@@ -13,6 +13,16 @@ import { preserving } from "./values/type-changes.js";
 import { type Duration, optionalMs, plainInput, snakeCase } from "./values/values.js";
 import { checkPointers, inputSchemaOf, isNumberAt, numericKeys } from "./tools/pointers.js";
 
+/** The call that an undo reverses. */
+export interface UndoneCall {
+  request: unknown;
+  /** Null if it is not known, or was too large to keep. */
+  result: unknown;
+  /** The idempotency key that the service received. */
+  key?: string;
+  remoteId?: string;
+}
+
 /** The first argument of a tool function. */
 export interface Operation {
   id: string;
@@ -29,6 +39,8 @@ export interface Operation {
   requestDigest: string;
   /** In a lookup, the ID that the tool reported with Accepted. */
   remoteId?: string;
+  /** In the undo of a call, that call. */
+  undone?: UndoneCall;
 }
 
 /** A validator that throws on invalid input, such as a Zod schema. */

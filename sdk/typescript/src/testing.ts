@@ -20,11 +20,11 @@ import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys 
 import { REPLY } from "./run/live.js";
 import { operationName, storedName } from "./tools/requests.js";
 import { NoReply } from "./streams.js";
-import { compensationRequest, type Kind, NotModelled, queueingOption, selectKey } from "./testing/testing-options.js";
+import { compensationRequest, fill, type Kind, NotModelled, queueingOption, remoteIdIn, selectKey } from "./testing/testing-options.js";
 import { beforeKeptRollback, forgottenSignal, recordedNames, rewind, standingStep } from "./testing/testing-rewind.js";
 import { clearTimeout, setTimeout } from "./run/timers.js";
 import { UNUSED_WORK } from "./run/unused.js";
-import { OMITTED, runLookup, runTool } from "./tools/tools.js";
+import { OMITTED, runLookup, runTool, type Undone } from "./tools/tools.js";
 import { revive } from "./values/type-changes.js";
 import { EVENT_PREFIX } from "./tools/undo.js";
 import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainInput, plainPayload } from "./values/values.js";
@@ -115,6 +115,9 @@ interface Effect {
   /** Decided by an operator, or for a child by a rollback. */
   gone?: boolean;
 }
+
+/** What the function of each compensation is told about its call. */
+const undoneCalls = new WeakMap<Call, Undone>();
 
 const isUndone = ({ gone, undo }: Effect) => Boolean(gone) || undo?.status === "succeeded";
 const versionOf = ({ key }: Call) => Number(key.split("/").at(-1));
@@ -636,11 +639,15 @@ export class TestRun<Out = unknown> {
     const options = this.runner.optionsOf(call);
     const name = call.name + (registered && call.tool !== UNDO ? ".undo.compensate" : ".compensate");
     const undo = newCall(name, registered?.tool ?? String(options.compensate_tool), null, runId, version);
-    const original = { ...this.runner.invocation(this, call), run_id: runId, step_id: call.name, result: call.result };
+    const remote_id = remoteIdIn(call.result, options.remote_id) ?? call.remoteId;
+    const original = { ...this.runner.invocation(this, call), run_id: runId, step_id: call.name, result: call.result, remote_id };
+    const hasCall = call.tool !== UNDO && !undo.tool.startsWith(EVENT_PREFIX);
+    if (hasCall) undoneCalls.set(undo, { ...original, result: isDeepStrictEqual(call.result, OMITTED) ? null : call.result });
+    const known = Object.fromEntries(Object.entries(undoneCalls.get(undo) ?? {}).filter(([, value]) => value !== undefined));
     effect.stoodUntil = this.runner.sequence++;
     const own = later.filter(({ intent }) => (intent.tool ?? EVENT_PREFIX + intent.handler) === undo.tool);
     try {
-      undo.request = registered ? registered.request : compensationRequest(options.compensate_request, original);
+      undo.request = registered ? fill(registered.request, known) : compensationRequest(options.compensate_request, original);
       const same = own.find((other) => isDeepStrictEqual(other.call.request, undo.request));
       if (same) {
         effect.gone = same.gone = true;
@@ -1253,7 +1260,8 @@ export class Runner {
     const { tool, key, remoteId } = call;
     const identity = { tenant_id: "default", task_id: owner.taskId, run_id: owner.runId, operation_id: key, key };
     const request = withSortedKeys(call.request); // as the pod sends it
-    return { ...identity, tool, request, remote_id: remoteId, attempt: call.executions, start_before_ms: Infinity };
+    const undone = structuredClone(undoneCalls.get(call));
+    return { ...identity, tool, request, undone, remote_id: remoteId, attempt: call.executions, start_before_ms: Infinity };
   }
 
   private scheduleLookup(call: Call, reply?: unknown): void {

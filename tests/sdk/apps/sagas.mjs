@@ -12,12 +12,21 @@ function parse(request) {
   return request;
 }
 
-const [release, charge, refund, ship, apologize] = ["release", "charge", "refund", "ship", "apologize"].map((name) =>
+const [release, charge, ship, apologize] = ["release", "charge", "ship", "apologize"].map((name) =>
   app.tool(name, { input: { parse } }, (op, { id }) => {
     if (fault(id, `refuse-${name}`)) throw new Rejected("refused");
     note(id, name);
+    return name === "charge" ? { id: `payment-${id}` } : undefined;
   }),
 );
+
+function refundPayment(paymentId) {
+  const id = paymentId.slice("payment-".length);
+  if (fault(id, "refuse-refund")) throw new Rejected("refused");
+  note(id, "refund");
+}
+
+const refund = app.tool("refund", (op) => refundPayment(op.undone.result.id));
 
 async function reserve(id) {
   note(id, "reserve");
@@ -30,7 +39,7 @@ async function reserve(id) {
 async function order(ctx) {
   const id = ctx.taskId;
   await ctx.step("reserve", () => reserve(id), { undo: undo(release, { id }) });
-  await ctx.call("charge", charge, { id }, { undo: undo(refund, { id }) });
+  await ctx.call("charge", charge, { id }, { undo: undo(refund) });
   await ctx.call("ship", ship, { id });
 }
 app.task("order", order);
@@ -71,7 +80,7 @@ app.task("cleanup", async (ctx) => {
     if (!fault(id, "effects")) throw new Error("transient");
     await ctx.call("ship", ship, { id });
   } catch (error) {
-    await ctx.call("refund", refund, { id });
+    await ctx.call("refund", apologize, { id });
     throw error;
   }
 });

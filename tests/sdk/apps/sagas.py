@@ -1,5 +1,7 @@
 """Sagas. The input is the order's ID, and files named after it inject faults. sagas.mjs is the same application."""
 
+import dataclasses
+import json
 import os
 import time
 from datetime import timedelta
@@ -11,8 +13,12 @@ from holdfast import Undo
 app = holdfast.App()
 
 
+def task_file(id, name):
+    return Path(os.environ["D"], f"{id}.{name}")
+
+
 def fault(id, name):
-    return Path(os.environ["D"], f"{id}.{name}").exists()
+    return task_file(id, name).exists()
 
 
 def note(id, what):
@@ -33,8 +39,27 @@ def tool(name, **options):
     return app.tool(name, **options)(send)
 
 
-release, charge, refund, ship, apologize = map(tool, ["release", "charge", "refund", "ship", "apologize"])
-send_receipt = tool("send_receipt")
+release, ship, apologize, send_receipt = map(tool, ["release", "ship", "apologize", "send_receipt"])
+
+
+@app.tool
+def charge(op, id: str):
+    if fault(id, "refuse-charge") or (fault(id, "refuse-second-charge") and has_noted(id, "charge")):
+        raise holdfast.Rejected("refused")
+    note(id, "charge")
+    return {"id": f"payment-{id}"}
+
+
+def refund_payment(payment_id):
+    id = payment_id.removeprefix("payment-")
+    if fault(id, "refuse-refund"):
+        raise holdfast.Rejected("refused")
+    note(id, "refund")
+
+
+@app.tool
+def refund(op: holdfast.Operation) -> None:
+    refund_payment(op.undone.result["id"])
 
 
 def reserve(id):
@@ -51,7 +76,7 @@ def reserve(id):
 async def order(ctx: holdfast.Context) -> None:
     id = ctx.task_id
     await ctx.step("reserve", reserve, id, undo=Undo(release, id))
-    await ctx.call("charge", charge, id, undo=Undo(refund, id))
+    await ctx.call("charge", charge, id, undo=Undo(refund))
     await ctx.call("ship", ship, id)
 
 
@@ -107,7 +132,7 @@ async def cleanup(ctx: holdfast.Context) -> None:
             raise RuntimeError("transient")
         await ctx.call("ship", ship, id)
     except RuntimeError:
-        await ctx.call("refund", refund, id)
+        await ctx.call("refund", apologize, id)
         raise
 
 
@@ -130,9 +155,45 @@ async def twice(ctx: holdfast.Context) -> None:
 
 @app.task
 async def signed(ctx):
-    await ctx.call("charge", charge, ctx.task_id, undo=Undo(refund, ctx.task_id))
+    await ctx.call("charge", charge, ctx.task_id, undo=Undo(refund))
     await ctx.signal("go")
     await ctx.call("ship", ship, ctx.task_id)
+
+
+@app.task
+async def voided(ctx):
+    await ctx.call("charge", charge, ctx.task_id, undo=Undo("void", payment={"$ref": "/result/id"}))
+    await ctx.call("ship", ship, ctx.task_id)
+
+
+@app.task
+async def misspelt(ctx):
+    await ctx.call("charge", charge, ctx.task_id, undo=Undo("void", payment={"$ref": "/result/number"}))
+    await ctx.call("ship", ship, ctx.task_id)
+
+
+@app.task
+async def without_call(ctx):
+    await ctx.step("reserve", reserve, ctx.task_id, undo=Undo("void", payment={"$ref": "/result"}))
+    await ctx.call("ship", ship, ctx.task_id)
+
+
+@app.tool(capability="query")
+def describe(op):
+    task_file(op.task_id, "invoke").write_text(json.dumps(dataclasses.asdict(op.undone)))
+    raise ConnectionError
+
+
+@describe.lookup
+def find_description(op):
+    task_file(op.task_id, "lookup").write_text(json.dumps(dataclasses.asdict(op.undone)))
+    return {}
+
+
+@app.task
+async def described(ctx):
+    await ctx.call("charge", charge, ctx.task_id, undo=Undo(describe))
+    await ctx.step("pack", int)
 
 
 @app.tool

@@ -112,3 +112,19 @@ test("an undo follows every branch of a rejected Promise.all()", async () => {
   await assert.rejects(order.result(), /no stock/);
   assert.deepEqual(refunded, ["query", 7]);
 });
+
+for (const [pointer, sent] of Object.entries({ "/result/id": [7], "/remote_id": ["7"], "/request/cents": [500], "/result/other": [] }))
+  test(`an undo gets its call, and resolves ${pointer}`, async () => {
+    const app = new App();
+    const seen = [];
+    const pay = app.tool("pay", () => ({ id: 7 }));
+    const repay = app.tool("repay", (op, { value }) => void seen.push({ value, ...op.undone }));
+    app.task("task", (ctx) => ctx.call("pay", pay, { cents: 500 }, { undo: undo(repay, { value: { $ref: pointer } }) }));
+    const order = await new Runner(app).start("task");
+    await order.rollback();
+    const call = { request: { cents: 500 }, result: { id: 7 }, key: order.calls.get("pay").key, remoteId: "7" };
+    assert.deepEqual(
+      seen,
+      sent.map((value) => ({ value, ...call })),
+    );
+  });

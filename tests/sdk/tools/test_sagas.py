@@ -36,6 +36,10 @@ def shop(new_site, request, tmp_path_factory):
             "encryption.write_key": "k1",
             "encryption.program_output": "false",
         }
+        made.settings |= {
+            "tool.void.kind": "exec",
+            "tool.void.command": f"/bin/sh -c 'cat >> {folder}/voided.requests; echo {{}}'",
+        }
         for name in ("cleanup", "drifting"):
             made.settings |= {f"handler.{name}.kind": "worker", f"handler.{name}.on_diverged": "fail"}
         made.start().await_events("worker.started", PATIENCE)
@@ -57,6 +61,46 @@ def test_a_failure_runs_the_undos_and_a_retry_repeats_the_work(shop):
     assert (effects_of(shop, "failed"), effects_of(shop, "declined")) == (UNDONE, ["reserve", "release"])
     assert retry_task(shop, "failed") == retry_task(shop, "declined") == "succeeded"
     assert (effects_of(shop, "failed"), effects_of(shop, "declined")) == (UNDONE + DONE, ["reserve", "release", *DONE])
+
+
+@pytest.mark.only("python")
+def test_an_undo_and_its_lookup_get_the_call_that_a_retry_reused(shop):
+    begin(shop, "described", "described")
+    sent = await_operation(shop, "described", "o.step_id = 'charge' AND r.status = 'succeeded'")
+    run(*shop.command("retry", "described", "--from", "pack", "--allow-succeeded"))
+    await_task(shop, "described", "r.prev_run_id IS NOT NULL AND r.status = 'succeeded'")
+    run(*shop.command("rollback", "described", "--reason", "test", settings={"postgres.dsn": shop.boss_dsn}))
+    rolled_back(shop, "described")
+    payment = "payment-described"
+    call = {"request": {"id": "described"}, "result": {"id": payment}, "key": sent.external_key, "remote_id": payment}
+    assert [json.loads(task_file(shop, "described", verb).read_text()) for verb in ("invoke", "lookup")] == [call] * 2
+
+
+@pytest.mark.only("python")
+def test_references_are_resolved_or_the_undo_is_not_sent(shop):
+    for task in "voided", "misspelt", "without_call":
+        begin(shop, task, task, "refuse-ship")
+    rolled_back(shop, "voided")
+    for task, why in ("misspelt", '"/result/number" does not exist'), ("without_call", "undoes no call"):
+        undo = await_operation(shop, task, "o.undo_state = 'refused'")
+        assert why in json.loads(op_command(shop, "show", undo, "--json").stdout)["evidence"][-1]["detail"]["why"]
+        assert why in op_command(shop, "compensate", undo, "--reason", "test", code=2).stderr
+    requests = task_file(shop, "voided", "requests")
+    assert re.findall(r'"payment":\s*([^}]*)', requests.read_text()) == ['"payment-voided"']
+
+
+@pytest.mark.only("python")
+def test_an_operator_sends_an_undo_with_references(shop):
+    begin(shop, "by_hand", "voided", "refuse-ship", "refuse-charge")
+    rolled_back(shop, "by_hand")
+    assert retry_task(shop, "by_hand") == "succeeded"
+    shop.db.sql(
+        "UPDATE @schema@.tool_operations o SET undo = 'compensate', undo_state = 'refused' FROM @schema@.agent_runs r "
+        "WHERE r.run_id = o.run_id AND r.task_id = 'by_hand' AND r.status = 'succeeded' AND o.step_id = 'charge.undo'"
+    )
+    op_command(shop, "compensate", await_operation(shop, "by_hand", "o.undo_state = 'refused'"), "--reason", "test")
+    await_operation(shop, "by_hand", "o.tool_name = 'void' AND o.status = 'succeeded'")
+    assert "payment-by_hand" in task_file(shop, "voided", "requests").read_text()
 
 
 @pytest.mark.only("python")
@@ -137,7 +181,7 @@ def test_replay_reports_a_removed_undo_tool_and_retry_a_forgotten_signal(shop, t
     begin(shop, "signed", "signed", "refuse-ship")
     await_task(shop, "signed", "r.wait_signal IS NOT NULL")
     app = ROOT / "tests/sdk/apps/sagas.py"
-    (tmp_path / "app.py").write_text(app.read_text().replace('"refund"', '"give_back"'))
+    (tmp_path / "app.py").write_text(app.read_text().replace("refund", "give_back"))
     renamed = {"worker.app.command": shop.settings["worker.app.command"].replace(str(app), str(tmp_path / "app.py"))}
     assert "Divergent: 0" in run(*shop.command("replay"))
     checked = execute(shop.command("replay", settings=renamed), None)
@@ -290,4 +334,4 @@ def test_the_guide_shows_these_applications():
     text = " ".join(" ".join((ROOT / "tests/sdk" / name).read_text().split()) for name in sources)
     examples = re.findall(r"```\w+\n(.*?)```", (ROOT / "docs/guides/sagas.md").read_text(), re.DOTALL)
     examples = [example for example in examples if not example.startswith("holdfast ")]
-    assert len(examples) == 7 and all(" ".join(example.split()) in text for example in examples)
+    assert len(examples) == 12 and all(" ".join(example.split()) in text for example in examples)

@@ -90,5 +90,30 @@ def test_a_step_is_not_repeated_with_another_generated_id(shop):
         shop.start(task).result()
 
 
+@pytest.mark.parametrize(
+    ("pointer", "sent"), [("/result/id", [7]), ("/remote_id", ["7"]), ("/request/cents", [500]), ("/result/other", [])]
+)
+def test_an_undo_gets_its_call_and_resolves_references(shop, pointer, sent):
+    seen = []
+
+    @shop.app.tool
+    def pay(op, cents):
+        return {"id": 7}
+
+    @shop.app.tool
+    def repay(op, value):
+        seen.append((value, op.undone))
+
+    async def task(ctx):
+        await ctx.call("pay", pay, 500, undo=Undo("repay", value={"$ref": pointer}))
+
+    order = shop.start(task)
+    order.rollback()
+    assert [value for value, _ in seen] == sent and order.rolled_back == bool(sent)
+    for _, call in seen:
+        assert (call.request, call.result, call.remote_id) == ({"cents": 500}, {"id": 7}, "7")
+        assert call.key == order.calls["pay"].key
+
+
 def test_typescript(node_project):
     assert "# fail 0" in run("node", "--test-reporter=tap", "undo_requests.test.mjs", cwd=node_project)

@@ -162,6 +162,7 @@ BEGIN
     PERFORM FROM holdfast_v1.raise_capability(v_ids[1:1], '{0}', '{query}', '{"{}"}', '{a}', '{b}');
     PERFORM FROM holdfast_v1.compensate(v_ids[2:2], '{compensate}', '{refund}', '{"{}"}', '{d}', '{NULL}', '{NULL}', '{NULL}', '{t}');
     PERFORM FROM holdfast_v1.undo_due(10, NULL);
+    PERFORM FROM holdfast_v1.undone_values('none');
     PERFORM FROM holdfast_v1.operation_story(v_ids[1]);
     PERFORM holdfast.escalate(10, false);
     PERFORM FROM holdfast_v1.signal('{default}', '{t7}', '{s}', '{t}', '{d}', '{NULL}', '{NULL}', '{NULL}', '{s}', '{go}', '{NULL}', '{NULL}');

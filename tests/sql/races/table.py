@@ -118,7 +118,7 @@ ELSEWHERE = {
     "continue_rollbacks": "workflow/test_wide_rollback.py: applies a follow-up",
     "handler_backlog": "reads", "workflow_problems": "reads",
     "story": "reads", "undo_due": "reads", "audit_runs": "reads", "audit_operations": "reads", "audit_pods": "reads",
-    "events_waiting": "reads", "work_waiting": "reads",
+    "events_waiting": "reads", "work_waiting": "reads", "undone_values": "reads",
     "relay_checked": "ledger/relay.sql: no run's rows", "relay_share": "ledger/relay.sql: no run's rows",
     "relay_routes": "ledger/test_routes.py: no run's rows",
     "failover_poll": "no run's rows", "failover_finish": "ledger/auto_open.sql: calls gate_open or gate_close",

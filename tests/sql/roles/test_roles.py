@@ -19,12 +19,12 @@ TABLES = ["run_journal", "handler_limits", "keyed_runs", "child_runs", "followup
           "signals", "claims", "operation_evidence", "run_events", "run_epochs", "refusals", "outbox_events", "relay_positions", "relay_pods", "pod_presence",
           "service_leases", "tool_limits", "tool_pauses", "schedules", "registry", "control", "gate_log", "gauges", "run_transition", "operation_transition"]
 WORKER = {"submit", "legacy_digests", "acquire", "claim", "renew", "release", "cancel", "retry", "signal", "sweep", "claim_operations",
-          "claim_unknown", "claim_queries", "record_query", "converge", "compensate", "undo_due", "undo_refused", "continue_rollbacks", "operation_story", "record_result", "record_not_sent", "record_unknown", "expire_claims", "renew_claims", "report_lingering", "service_acquire",
+          "claim_unknown", "claim_queries", "record_query", "converge", "compensate", "undo_due", "undone_values", "undo_refused", "continue_rollbacks", "operation_story", "record_result", "record_not_sent", "record_unknown", "expire_claims", "renew_claims", "report_lingering", "service_acquire",
           "service_renew", "service_release", "events_read", "events_waiting", "work_waiting", "events_delete", "relay_position", "relay_checked", "relay_doubt",
           "presence_join", "presence_leave", "presence_check", "relay_share", "relay_routes", "letters_sent", "barrier", "gate_status",
           "retry_journals",
           "gate_close", "register", "known", "server_facts", "stats", "handler_backlog", "intake_backlog", "story", "sealed_keys"}
-OPERATOR = {"submit", "legacy_digests", "cancel", "retry", "signal", "converge", "compensate", "undo_due", "resolve",
+OPERATOR = {"submit", "legacy_digests", "cancel", "retry", "signal", "converge", "compensate", "undo_due", "undone_values", "resolve",
             "cancel_operation", "raise_capability", "close_undo", "operation_story", "relay_position", "gate_status", "gate_close", "gate_open", "audit_runs", "audit_operations", "audit_pods", "audit_adopt", "known",
             "server_facts", "stats", "handler_backlog", "intake_backlog", "story", "sealed_keys", "sealed_values", "sealed_replace"}
 VIEWER = {"operation_story", "audit_runs", "audit_operations", "audit_pods", "relay_position", "gate_status", "known", "server_facts", "stats", "handler_backlog", "intake_backlog", "story", "sealed_keys"}

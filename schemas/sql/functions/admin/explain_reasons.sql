@@ -27,6 +27,7 @@ BEGIN
         WHEN 'rolling_back' THEN 'a rollback is in progress; retry when it has ended. holdfast show says what it waits for'
         WHEN 'checkpoint_undone' THEN 'the checkpoint describes work that was undone; retry without resume'
         WHEN 'failure_recorded' THEN 'the sender has recorded that this event failed; retry task %s instead'
+        WHEN 'event_with_references' THEN 'an undo that is an event cannot have references ($ref) to its call'
         WHEN 'event_is_undo' THEN 'this event is an undo; send it again with holdfast rollback %s --resend'
         WHEN 'event_applied' THEN 'the entity has already applied this event; to apply it twice, use a new task ID'
         WHEN 'older_state' THEN 'its recorded steps saw an older state of the entity; retry with --from its first step'

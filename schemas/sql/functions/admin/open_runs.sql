@@ -83,7 +83,7 @@ BEGIN
               AND coalesce(o.undo_state, 'due') = 'due');
 END $$;
 
--- stored_undos: the oldest 200 unsent undos of a chain whose stored requests have up to 64 kB. Internal.
+-- stored_undos: the oldest 200 unsent undos of a chain whose stored requests have up to 64 kB, and no references. Internal.
 CREATE OR REPLACE FUNCTION @schema@.stored_undos(p_chain uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -91,7 +91,7 @@ BEGIN
                                                          'tool', u.declaration ->> 'compensate_tool', 'undo_request', u.request_body)), '[]')
             FROM (SELECT o.* FROM @schema@.operations_of_chain(p_chain) o
                   WHERE CASE WHEN o.tool_name = 'holdfast.undo' AND o.adopted_from IS NULL AND coalesce(o.undo_state, 'due') = 'due'
-                             THEN @schema@.body_bytes(o.request_body) <= 65536
+                             THEN @schema@.body_bytes(o.request_body) <= 65536 AND NOT o.declaration ? 'references'
                                   AND NOT EXISTS (SELECT FROM @schema@.undone_call(o) c WHERE c.status IN ('cancelled', 'failed_final')) END
                   ORDER BY o.created_at, o.step_id LIMIT 200) u);
 END $$;

@@ -90,7 +90,9 @@ BEGIN
 
     RETURN QUERY
     SELECT i.ord::integer, i.outcome, i.id, o.run_id, r.tenant_id, r.task_id, o.step_id, o.effect_version, o.tool_name,
-           o.request_digest, o.request_body, o.external_key, o.remote_id, o.capability, o.declaration, o.revision, o.attempts,
+           o.request_digest, o.request_body, o.external_key, o.remote_id, o.capability,
+           CASE WHEN o.compensates IS NOT NULL THEN o.declaration || '{"is_undo": true}' ELSE o.declaration END,
+           o.revision, o.attempts,
            o.attempts_not_sent, o.queries, l.epoch, o.first_sent_at, a.final_at, coalesce(o.query_since >= a.final_at, false),
            o.query_until, greatest(0, floor(extract(epoch FROM o.query_until - t) * 1000))::bigint, d.traceparent, d.tracestate,
            o.poll_url

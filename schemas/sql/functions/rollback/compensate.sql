@@ -71,6 +71,8 @@ BEGIN
                    THEN @schema@.reason('call_has_undo')
                WHEN @schema@.is_erased(o.run_id) THEN @schema@.reason('payloads_erased')
                WHEN o.compensates IS NOT NULL THEN @schema@.reason('undo_of_undo')
+               WHEN o.declaration ? 'references' AND @schema@.undo_entity(i.tool) IS NOT NULL
+                   THEN @schema@.reason('event_with_references')
                WHEN coalesce(i.tool, '') = '' OR i.tool IS DISTINCT FROM o.declaration ->> (i.kind || '_tool')
                    THEN @schema@.reason(CASE WHEN o.declaration ->> (i.kind || '_tool') IS NULL THEN 'no_undo_tool'
                                              ELSE 'other_undo_tool' END,
@@ -189,7 +191,7 @@ BEGIN
               AND (o.result = 'null' OR o.result ? '$sealed')) IS TRUE;
 END $$;
 
--- undo_due(p_limit, p_tools[], p_after_tool, p_after_operation) → rows       interface; worker, operator
+-- undo_due(p_limit, p_tools[], p_after_tool, p_after_operation, p_references) → rows       interface; worker, operator
 --
 -- What the policies of cancelled runs ask for and nobody has registered yet: operations whose run was cancelled while they
 -- were in flight, and whose tool declares remote_cancel (while they are at work, nothing of theirs can be sent any more, and no
@@ -198,9 +200,10 @@ END $$;
 -- others. p_tools: only what these tools carry out (NULL: any). undo_tool: the tool that does. compensation_id: the
 -- identity it will get. It only informs: compensate() decides, and two who do the same do it once. What cannot be registered
 -- is taken off by undo_refused().
+-- p_references: the caller can resolve the references in an undo's request. A pod of release 0.10.0 cannot.
 -- Locks: none. Tables: tool_operations, agent_runs.
 CREATE OR REPLACE FUNCTION @iface@.undo_due(p_limit integer, p_tools text[], p_after_tool text DEFAULT NULL,
-                                            p_after_operation text DEFAULT NULL)
+                                            p_after_operation text DEFAULT NULL, p_references boolean DEFAULT false)
 RETURNS TABLE (operation_id text, kind text, tool_name text, undo_tool text, run_id uuid, tenant_id text, task_id text,
     step_id text, effect_version integer, request_digest text, request_body jsonb, status text, remote_id text, result jsonb,
     external_key text, declaration jsonb, compensation_id text)
@@ -231,6 +234,7 @@ BEGIN
        AND (o.undo <> 'compensate' OR NOT @schema@.is_in_use(o))
        AND (o.undo <> 'compensate' OR NOT @schema@.is_lingering(o.operation_id))
        AND (p_tools IS NULL OR o.declaration ->> (o.undo || '_tool') = ANY (p_tools))
+       AND (p_references OR NOT o.declaration ? 'references')
        AND (p_after_tool IS NULL OR (o.tool_name, o.operation_id) > (p_after_tool, p_after_operation))
      ORDER BY o.tool_name, o.operation_id LIMIT p_limit
     LOOP

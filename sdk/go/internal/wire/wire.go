@@ -236,10 +236,19 @@ type Call struct {
 	RemoteID      string          `json:"remote_id"`
 	StartBeforeMS int64           `json:"start_before_ms"`
 	CanDefer      bool            `json:"can_defer"`
+	Undone        *Undone         `json:"undone,omitempty"`
 
 	RetentionMS      int64 `json:"retention_ms"`
 	MaxAttempts      int   `json:"max_attempts,omitempty"`
 	MaxResponseBytes int   `json:"max_response_bytes"`
+}
+
+// Undone is the call that a Call undoes.
+type Undone struct {
+	Request  json.RawMessage `json:"request"`
+	Result   json.RawMessage `json:"result"`
+	Key      string          `json:"key"`
+	RemoteID string          `json:"remote_id"`
 }
 
 // Pending is the body of the replies that leave a call open: not_sent, accepted and unknown.

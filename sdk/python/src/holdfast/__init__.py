@@ -12,7 +12,7 @@ from ._values._values import Duration
 from ._worker._logs import log_context
 from ._worker._stack import database_url
 from .api import ApiError, Approval, ResultGone, RunInfo, TaskNotFound
-from .app import App, Operation, Task, Tool
+from .app import App, Operation, Task, Tool, UndoneCall
 from .client import AsyncClient, Client, Submission
 from .context import Context, SyncContext
 from .errors import (
@@ -79,6 +79,7 @@ __all__ = [
     "ToolOptions",
     "TransactionalToolOptions",
     "Undo",
+    "UndoneCall",
     "Worker",
     "database_url",
     "enqueue",

@@ -28,6 +28,19 @@ P = ParamSpec("P")
 Capability = Literal["none", "idempotency_key", "safe_to_repeat", "query", "deterministic_id"]
 
 
+@dataclass(frozen=True, eq=False)
+class UndoneCall:
+    """The call that an undo reverses."""
+
+    request: Any
+    """The call's arguments, by name."""
+    result: Any
+    """None if it is not known, or was too large to keep."""
+    key: str | None = None
+    """The idempotency key that the service received."""
+    remote_id: str | None = None
+
+
 @dataclass(frozen=True)
 class Operation:
     """The first argument of a tool function and of its lookup function."""
@@ -46,6 +59,8 @@ class Operation:
     """A later completion must quote it, with `id` and `run_id`."""
     remote_id: str | None = None
     """In a lookup, the ID that the tool reported with Accepted."""
+    undone: UndoneCall | None = None
+    """In the undo of a call, that call."""
 
 
 _MAX_SHAPES = 64

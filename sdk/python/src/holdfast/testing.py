@@ -111,6 +111,7 @@ class Call:
     _held: bool = False  # because it may repeat an earlier effect
     _registered: Object | None = None  # the tool and request of an undo that the task has registered
     _undo: Call | None = None  # its compensation
+    _undone: Object | None = None  # of a compensation: what its function is told about the call
     _nth: int = 0  # orders the undos that new code has added after one effect
     _step: str | None = None  # of an undo: its step, if that last executed before the undo was sent
     _undone_before_retry: bool = False
@@ -552,14 +553,21 @@ class Run[Out]:
             "run_id": run_id,
             "step_id": call.name,
             "result": call.result,
+            "remote_id": _testing_options.remote_id(options, call.result) or call.remote_id,
         }
         tool = registered.get("tool") or options["compensate_tool"]
         undo = call._undo = Call(name, tool, None, f"{tenant}/{run_id}/{name}/{version}")
+        if call.tool != _UNDO and not tool.startswith(EVENT_PREFIX):
+            undo._undone = original | ({"result": None} if call.result == _tools.OMITTED else {})
+        known = {
+            field: value for field, value in (undo._undone or {}).items() if field == "result" or value is not None
+        }
         call._stood_until = next(self._runner._sequence)
         own = [other for other in later if other._target() == tool]
         try:
             template = json.loads(options.get("compensate_request") or _testing_options.DEFAULT_COMPENSATION)
-            undo.request = registered["request"] if registered else _testing_options.fill(template, original)
+            source = (registered["request"], known) if registered else (template, original)
+            undo.request = _testing_options.fill(*source)
             if same := [other for other in own if other.request == undo.request]:
                 call._undo, call._gone, same[0]._gone = None, True, True
                 call._stood_until = same[0]._created
@@ -1216,7 +1224,7 @@ class Runner:
         identity = {"tenant_id": "default", "task_id": run.task_id, "run_id": run._run_id, "operation_id": call.key}
         request = json.loads(json.dumps(plain("the request", call.request), sort_keys=True))  # as the pod sends it
         state = {"remote_id": call.remote_id, "attempt": call.executions, "start_before_ms": math.inf}
-        return identity | state | {"key": call.key, "request": request}
+        return identity | state | {"key": call.key, "request": request, "undone": copy.deepcopy(call._undone)}
 
     def _schedule_lookup(self, call: Call, accepted: Object) -> None:
         call.remote_id = accepted.get("remote_id") or call.remote_id

@@ -33,17 +33,29 @@ export function compensationRequest(template: unknown, original: object): unknow
   return fill(typeof template === "string" && template ? JSON.parse(template) : (template ?? DEFAULT_COMPENSATION), original);
 }
 
-function fill(template: unknown, original: object): unknown {
+/** Returns the service's ID in a result, at the tool's option remoteId. */
+export function remoteIdIn(result: unknown, pointer: unknown = "/id"): string | undefined {
+  try {
+    const found = fill({ $ref: `/result${String(pointer)}` }, { result });
+    return ["string", "number", "bigint"].includes(typeof found) ? String(found) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Replaces each {"$ref": POINTER}. Throws RangeError if the original has no such value. */
+export function fill(template: unknown, original: object): unknown {
   if (Array.isArray(template)) return template.map((item) => fill(item, original));
   if (typeof template !== "object" || template === null) return template;
   const fields = Object.entries(template);
-  const pointer = fields.length === 1 && "$ref" in template ? String(template.$ref) : "";
+  const pointer = "$ref" in template ? String(template.$ref) : "";
   if (!pointer.startsWith("/")) return Object.fromEntries(fields.map(([key, value]) => [key, fill(value, original)]));
+  if (fields.length > 1) throw new RangeError("a reference must be an object whose only field is $ref");
   let value: unknown = original;
   for (const token of pointer.split("/").slice(1)) {
     const key = token.replaceAll("~1", "/").replaceAll("~0", "~");
     if (typeof value !== "object" || value === null || !Object.hasOwn(value, key))
-      throw new RangeError(`compensate_request refers to no value: ${pointer}`);
+      throw new RangeError(`the request refers to no value: ${pointer}`);
     value = (value as Record<string, unknown>)[key];
   }
   return value ?? null;

@@ -1,5 +1,5 @@
 // Execution of tool functions (sdk/worker-protocol.md, "Tool calls").
-import type { Operation, Tool } from "../app.js";
+import type { Operation, Tool, UndoneCall } from "../app.js";
 import { Attempt, transactional } from "../database/tool.js";
 import { deferOnce, droppedField } from "./dropped.js";
 import { describe, HoldfastError, NotSent, Rejected } from "../errors.js";
@@ -15,7 +15,8 @@ import { type Duration, isObject, plain, toolDelayMs } from "../values/values.js
 
 export const TOOL_VERBS = ["invoke", "lookup"];
 
-type Call = Invocation & { epoch?: number; request_digest?: string; remote_id?: string | null; can_defer?: boolean };
+export type Undone = { request: unknown; result: unknown; key: string | null; remote_id?: string | null };
+type Call = Invocation & { epoch?: number; request_digest?: string; remote_id?: string | null; can_defer?: boolean; undone?: Undone };
 type Reply = [verb: string, body: unknown];
 
 /**
@@ -62,6 +63,18 @@ export function requestOf(tool: Tool, call: Pick<Call, "request">): never {
   }
 }
 
+function restored(value: unknown): unknown {
+  try {
+    return revive(unmarked(unescape(value, false)));
+  } catch {
+    return value; // data that only resembles a type's tag must not keep an undo from being sent
+  }
+}
+
+function undoneCall({ request, result, key, remote_id }: Undone): UndoneCall {
+  return { request: restored(request), result: restored(result), key: key ?? undefined, remoteId: remote_id ?? undefined };
+}
+
 function operation(call: Call): Operation {
   return {
     id: call.operation_id,
@@ -74,6 +87,7 @@ function operation(call: Call): Operation {
     epoch: call.epoch ?? 0,
     requestDigest: call.request_digest ?? "",
     remoteId: call.remote_id ?? undefined,
+    undone: call.undone && undoneCall(call.undone),
   };
 }
 

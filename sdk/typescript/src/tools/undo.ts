@@ -24,7 +24,7 @@ export interface Undo {
 /**
  * Returns the option `undo` of a step or call; the arguments are as in ctx.call(). It is registered before the work
  * starts. The undo of a step must tolerate that the step had no effect. Throws TypeError if the tool's schema
- * refuses the request.
+ * refuses the request. The tool's function finds an undone call's request and result in `op.undone`.
  */
 export function undo<In>(tool: Tool<In, unknown>, request: NoInfer<In>): Undo;
 /** Returns an undo that sends an event to an entity. */

@@ -3,9 +3,11 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"holdfast.local/holdfast"
@@ -15,6 +17,8 @@ type (
 	none = struct{}
 	// Order is the request of every tool.
 	Order struct{ ID string }
+	// Payment is the result of charge.
+	Payment struct{ ID string }
 )
 
 func (o Order) file(name string) string { return filepath.Join(os.Getenv("D"), o.ID+"."+name) }
@@ -54,15 +58,36 @@ func (o Order) reserve(context.Context) (none, error) {
 var (
 	app = holdfast.NewApp()
 
-	release, charge, refund, ship, apologize = tool("release"), tool("charge"), tool("refund"), tool("ship"), tool("apologize")
+	release, ship, apologize = tool("release"), tool("ship"), tool("apologize")
 )
+
+var charge = holdfast.NewTool(app, "charge", func(_ context.Context, _ *holdfast.Operation, o Order) (Payment, error) {
+	_, err := o.send("charge")
+	return Payment{"payment-" + o.ID}, err
+})
+
+func refundPayment(id string) (none, error) {
+	return Order{strings.TrimPrefix(id, "payment-")}.send("refund")
+}
+
+var refund = holdfast.NewTool(app, "refund", func(_ context.Context, op *holdfast.Operation, _ none) (none, error) {
+	var payment Payment
+	if err := json.Unmarshal(op.Undone.Result, &payment); err != nil {
+		return none{}, holdfast.Reject(err)
+	}
+	return refundPayment(payment.ID)
+})
+
+func (o Order) send(name string) (none, error) {
+	if o.fault("refuse-" + name) {
+		return none{}, holdfast.Reject(errors.New("refused"))
+	}
+	return o.note(name)
+}
 
 func tool(name string) *holdfast.Tool[Order, none] {
 	return holdfast.NewTool(app, name, func(_ context.Context, _ *holdfast.Operation, o Order) (none, error) {
-		if o.fault("refuse-" + name) {
-			return none{}, holdfast.Reject(errors.New("refused"))
-		}
-		return o.note(name)
+		return o.send(name)
 	})
 }
 
@@ -71,7 +96,7 @@ func order(ctx *holdfast.Context, _ none) (none, error) {
 	if _, err := holdfast.Step(ctx, "reserve", o.reserve, holdfast.StepOpts{Undo: holdfast.UndoWith(release, o)}); err != nil {
 		return none{}, err
 	}
-	if _, err := holdfast.Call(ctx, "charge", charge, o, holdfast.CallOpts{Undo: holdfast.UndoWith(refund, o)}); err != nil {
+	if _, err := holdfast.Call(ctx, "charge", charge, o, holdfast.CallOpts{Undo: holdfast.UndoWith(refund, none{})}); err != nil {
 		return none{}, err
 	}
 	return holdfast.Call(ctx, "ship", ship, o)
@@ -117,7 +142,7 @@ func cleanup(ctx *holdfast.Context, _ none) (none, error) {
 	if o.fault("effects") {
 		return holdfast.Call(ctx, "ship", ship, o)
 	}
-	_, _ = holdfast.Call(ctx, "refund", refund, o)
+	_, _ = holdfast.Call(ctx, "refund", apologize, o)
 	return none{}, errors.New("transient")
 }
 

@@ -3,6 +3,7 @@ package apps;
 import holdfast.App;
 import holdfast.CallFailedException;
 import holdfast.Context;
+import holdfast.Operation;
 import holdfast.RejectedException;
 import holdfast.StepOptions;
 import holdfast.Task;
@@ -20,9 +21,11 @@ import java.util.function.Consumer;
 public final class Sagas {
     record Order(String id) {}
 
+    record Payment(String id) {}
+
     private static final Tool<Order, Void> RELEASE = Tool.of("release", Order.class, Void.class);
-    private static final Tool<Order, Void> CHARGE = Tool.of("charge", Order.class, Void.class);
-    private static final Tool<Order, Void> REFUND = Tool.of("refund", Order.class, Void.class);
+    private static final Tool<Order, Payment> CHARGE = Tool.of("charge", Order.class, Payment.class);
+    private static final Tool<Void, Void> REFUND = Tool.of("refund", Void.class, Void.class);
     private static final Tool<Order, Void> SHIP = Tool.of("ship", Order.class, Void.class);
     private static final Tool<Order, Void> APOLOGIZE = Tool.of("apologize", Order.class, Void.class);
 
@@ -58,10 +61,26 @@ public final class Sagas {
         }
     }
 
+    private static Void send(Order order, String tool) throws IOException {
+        if (fault(order, "refuse-" + tool)) {
+            throw new RejectedException("refused");
+        }
+        note(order, tool);
+        return null;
+    }
+
+    private static Void refundPayment(String id) throws IOException {
+        return send(new Order(id.substring("payment-".length())), "refund");
+    }
+
+    static Void refund(Operation op, Void none) throws IOException {
+        return refundPayment(op.undone().result(Payment.class).id());
+    }
+
     static void order(Context ctx) {
         var order = new Order(ctx.taskId());
         ctx.step("reserve", Undo.of(RELEASE, order), () -> reserve(order));
-        ctx.call("charge", CHARGE, order, Undo.of(REFUND, order));
+        ctx.call("charge", CHARGE, order, Undo.of(REFUND, null));
         ctx.call("ship", SHIP, order);
     }
 
@@ -100,7 +119,7 @@ public final class Sagas {
     static void cleanup(Context ctx) {
         var order = new Order(ctx.taskId());
         if (!fault(order, "effects")) {
-            ctx.call("refund", REFUND, order);
+            ctx.call("refund", APOLOGIZE, order);
             throw new IllegalStateException("transient");
         }
         ctx.call("ship", SHIP, order);
@@ -121,15 +140,14 @@ public final class Sagas {
 
     public static void main(String[] args) {
         var app = new App();
-        for (Tool<Order, Void> tool : List.of(RELEASE, CHARGE, REFUND, SHIP, APOLOGIZE)) {
-            app.tool(tool, (op, order) -> {
-                if (fault(order, "refuse-" + tool.name())) {
-                    throw new RejectedException("refused");
-                }
-                note(order, tool.name());
-                return null;
-            });
+        for (Tool<Order, Void> tool : List.of(RELEASE, SHIP, APOLOGIZE)) {
+            app.tool(tool, (op, order) -> send(order, tool.name()));
         }
+        app.tool(CHARGE, (op, order) -> {
+            send(order, "charge");
+            return new Payment("payment-" + order.id());
+        });
+        app.tool(REFUND, Sagas::refund);
         add(app, "order", Sagas::order);
         add(app, "polite", Sagas::polite);
         add(app, "parallel", Sagas::parallel);

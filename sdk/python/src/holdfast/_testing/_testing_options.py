@@ -51,13 +51,24 @@ def fill(template: Any, original: Object) -> Any:
         return [fill(item, original) for item in template]
     if not isinstance(template, dict):
         return template
-    if template.keys() != {"$ref"} or not str(template["$ref"]).startswith("/"):
+    if not str(template.get("$ref")).startswith("/"):
         return {key: fill(value, original) for key, value in template.items()}
+    if len(template) > 1:
+        raise LookupError("a reference must be an object whose only field is $ref")
     value: Any = original
     for token in template["$ref"].split("/")[1:]:
         key = token.replace("~1", "/").replace("~0", "~")
         items = {str(index): item for index, item in enumerate(value)} if isinstance(value, list) else value
         if not isinstance(items, dict) or key not in items:
-            raise LookupError(f"compensate_request refers to no value: {template['$ref']}")
+            raise LookupError(f"the request refers to no value: {template['$ref']}")
         value = items[key]
     return value
+
+
+def remote_id(options: Object, result: Any) -> str | None:
+    """Return the service's ID in a result, at the tool's option remote_id."""
+    try:
+        found = fill({"$ref": "/result" + options.get("remote_id", "/id")}, {"result": result})
+    except LookupError:
+        return None
+    return str(found) if type(found) in (str, int, float) else None

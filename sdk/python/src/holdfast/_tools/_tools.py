@@ -14,7 +14,7 @@ from .._run import _live
 from .._values import _annotations, _forms, _key_order
 from .._values._values import Duration, Object, TooLarge, decode, plain_reply, problems, tool_delay_ms
 from .._worker import _jobs, _sentry
-from ..app import Operation, Tool
+from ..app import Operation, Tool, UndoneCall
 from ..hooks import Invocation
 from . import _dropped
 
@@ -89,6 +89,17 @@ def _refuse(error: _InvalidArguments) -> tuple[str, Any]:
     return "incompatible", failure | ({"deferred": True} if isinstance(error, _Deferred) else {})
 
 
+def _restored(value: Any) -> Any:
+    try:
+        return decode(None, _forms.unmarked(_key_order.unmarked(value), omit=False), escaped=True)
+    except ValueError:  # data that only resembles a type's tag must not keep an undo from being sent
+        return value
+
+
+def _undone(call: Object) -> UndoneCall:
+    return UndoneCall(_restored(call["request"]), _restored(call["result"]), call["key"], call["remote_id"])
+
+
 def _operation(call: Object) -> Operation:
     return Operation(
         call["operation_id"],
@@ -101,6 +112,7 @@ def _operation(call: Object) -> Operation:
         call.get("epoch", 0),
         call.get("request_digest", ""),
         call.get("remote_id"),
+        _undone(call["undone"]) if call.get("undone") else None,
     )
 
 

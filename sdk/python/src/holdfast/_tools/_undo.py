@@ -21,6 +21,7 @@ class Undo:
     """A tool call that undoes a step or call in a rollback. Pass it as `undo=`; the arguments are as in ctx.call().
 
     `Undo(entity, event)` sends an event instead, and ctx.child() takes it for an event to an entity.
+    The tool's function finds an undone call's request and result in `op.undone`.
     It is registered before the work starts. The undo of a step must tolerate that the step had no effect.
     Raises TypeError if the tool would not accept the arguments.
     """

@@ -10,6 +10,7 @@ package holdfast;
  * @param epoch the run's lease epoch; a remote system can refuse a lower one than it has seen for this run
  * @param requestDigest a later completion must quote it, with the operation's and the run's ID
  * @param remoteId in a lookup, the ID from {@link AcceptedException}; otherwise null
+ * @param undone in the undo of a call, that call; otherwise null
  */
 public record Operation(
         String id,
@@ -21,4 +22,20 @@ public record Operation(
         String traceparent,
         long epoch,
         String requestDigest,
-        String remoteId) {}
+        String remoteId,
+        UndoneCall undone) {
+    /** Creates a call that undoes no other. */
+    public Operation(
+            String id,
+            String key,
+            int attempt,
+            String tenantId,
+            String taskId,
+            String runId,
+            String traceparent,
+            long epoch,
+            String requestDigest,
+            String remoteId) {
+        this(id, key, attempt, tenantId, taskId, runId, traceparent, epoch, requestDigest, remoteId, null);
+    }
+}

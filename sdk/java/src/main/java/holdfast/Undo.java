@@ -4,7 +4,7 @@ import java.util.Objects;
 
 /**
  * A tool call that undoes a step or call in a rollback. It is registered before the work starts. The undo of a step
- * must tolerate that the step had no effect.
+ * must tolerate that the step had no effect. That of a call finds the call in {@link Operation#undone}.
  *
  * @param <I> the tool's request
  */

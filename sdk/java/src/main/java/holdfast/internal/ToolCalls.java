@@ -8,6 +8,7 @@ import holdfast.NotSentException;
 import holdfast.Operation;
 import holdfast.RejectedException;
 import holdfast.Tool;
+import holdfast.UndoneCall;
 import java.util.LinkedHashSet;
 import java.util.Optional;
 import java.util.Set;
@@ -39,7 +40,8 @@ public final class ToolCalls {
                 call.path("traceparent").textValue(),
                 call.path("epoch").asLong(),
                 call.path("request_digest").asText(),
-                call.path("remote_id").textValue());
+                call.path("remote_id").textValue(),
+                call.hasNonNull("undone") ? undone(call.get("undone")) : null);
         String[] parts = op.id().split("/");
         var origin = new Logs.Origin(call, parts.length > 2 ? parts[2] : null, () -> false);
         try {
@@ -47,6 +49,14 @@ public final class ToolCalls {
         } finally {
             origin.close();
         }
+    }
+
+    private static UndoneCall undone(JsonNode call) {
+        return new UndoneCall(
+                Json.unescape(call.get("request")),
+                Json.unescape(call.get("result")),
+                call.path("key").textValue(),
+                call.path("remote_id").textValue());
     }
 
     private <I, O> Message invoke(Registry.ToolEntry<I, O> entry, Operation op, JsonNode call) {

@@ -43,6 +43,7 @@ public final class Call {
     boolean event; // a child that is an entity
     JsonNode registered; // the tool and request of an undo that the task has registered; may be null
     Call undo; // its compensation
+    JsonNode reverses; // of a compensation: what its function is told about the call
     boolean gone; // decided by an operator, or for a child by a rollback
     boolean stands;
     boolean undoneBeforeRetry;

@@ -150,6 +150,7 @@ final class Dispatcher {
 
     private static ObjectNode message(JsonNode identity, Call call) {
         return Json.object("operation_id", call.key, "key", call.key, "request", Json.canonical(call.request))
+                .<ObjectNode>set("undone", call.reverses == null ? null : call.reverses.deepCopy())
                 .put("remote_id", call.remoteId)
                 .put("attempt", call.executions)
                 .put("start_before_ms", Long.MAX_VALUE)

@@ -7,6 +7,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.internal.Entities;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
+import holdfast.internal.Values;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -422,8 +423,21 @@ final class Effects {
         String name = call.name + (declared || call.tool.equals(Call.UNDO) ? ".compensate" : ".undo.compensate");
         String tool = undoTool(call);
         var undo = new Call(call.owner, name, tool, call.runId, call.version, NullNode.instance);
+        ObjectNode known = Json.object();
+        if (!call.tool.equals(Call.UNDO) && !tool.startsWith(Entities.EVENT_PREFIX)) {
+            known = original(call);
+            if (Values.OMITTED.equals(call.result)) {
+                known.putNull("result");
+            }
+            if (known.get("remote_id").isNull()) {
+                known.remove("remote_id");
+            }
+            undo.reverses = known;
+        }
         try {
-            undo.request = declared ? declaredRequest(call) : call.registered.get("request");
+            undo.request = declared
+                    ? declaredRequest(call)
+                    : fill(call.registered.get("request").deepCopy(), known);
         } catch (NoSuchElementException e) {
             undo.settle(false, Json.object("detail", e.getMessage()));
         }
@@ -459,22 +473,30 @@ final class Effects {
 
     private JsonNode declaredRequest(Call call) {
         String template = runner.dispatcher.option(call, "compensate_request");
-        ObjectNode original = Json.object("request", call.request, "result", call.result)
+        return fill(Json.parse(template.isEmpty() ? DEFAULT_COMPENSATION : template), original(call));
+    }
+
+    /** Returns what references can name. */
+    private ObjectNode original(Call call) {
+        String pointer = runner.dispatcher.option(call, "remote_id");
+        JsonNode id = call.result.at(pointer.isEmpty() ? "/id" : pointer);
+        return Json.object("request", call.request, "result", call.result)
                 .put("operation_id", call.key)
                 .put("key", call.key)
                 .put("tenant_id", "default")
                 .put("task_id", call.owner.taskId())
                 .put("run_id", call.runId)
                 .put("step_id", call.name)
-                .put("remote_id", call.remoteId);
-        return fill(Json.parse(template.isEmpty() ? DEFAULT_COMPENSATION : template), original);
+                .put("remote_id", id.isTextual() || id.isNumber() ? id.asText() : call.remoteId);
     }
 
     /** Replaces each {"$ref": POINTER} in place. */
     private static JsonNode fill(JsonNode template, JsonNode original) {
-        String pointer = template.size() == 1 ? template.path("$ref").asText() : "";
-        if (pointer.startsWith("/") && original.at(pointer).isMissingNode()) {
-            throw new NoSuchElementException("compensate_request refers to no value: " + pointer);
+        String pointer = template.path("$ref").asText();
+        if (pointer.startsWith("/") && template.size() > 1) {
+            throw new NoSuchElementException("a reference must be an object whose only field is $ref");
+        } else if (pointer.startsWith("/") && original.at(pointer).isMissingNode()) {
+            throw new NoSuchElementException("the request refers to no value: " + pointer);
         } else if (pointer.startsWith("/")) {
             return original.at(pointer);
         } else if (template instanceof ObjectNode object) {
