@@ -137,6 +137,8 @@ const struct command command_table[] = {
          {"task", 0, "TASK", "the task ID"},
          {"handler", 0, "NAME", "the handler that executes it (default: plan)"},
          {"input", 'i', "JSON", "the handler's input (\"-\": read it from standard input)"},
+         {"tool", 0, "NAME", "in place of a handler: the task makes one call of this tool"},
+         {"request", 0, "JSON", "the tool's request (\"-\": read it from standard input)"},
          OPTION_TENANT,
          {"request-id", 0, "ID", "idempotency key: the same key never submits twice"},
          {"dedup", 0, "MODE",
@@ -156,10 +158,10 @@ const struct command command_table[] = {
          {"wait", 'w', NULL, "wait for the run and print its output, like holdfast wait"},
          OPTION_TIMEOUT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON(
-         {"holdfast submit --task invoice-2041 --input "
-          "'{\"steps\":[{\"id\":\"pay\",\"tool\":\"payments\","
-          "\"request\":{\"amount\":12}}]}'",
-          "submit a task with one tool call"},
+         {"holdfast submit --task order-7 --handler order --input '{\"sku\":\"A-1\"}'",
+          "submit a task"},
+         {"holdfast submit --task invoice-2041 --tool payments --request '{\"amount\":12}'",
+          "make one tool call"},
          {"holdfast submit tasks.jsonl", "submit a file"},
          {"jq -c '.[]' tasks.json | holdfast submit -", "from a pipe"}),
      .section = "Submit and inspect"},

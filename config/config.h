@@ -64,7 +64,7 @@ struct config {
     const struct config_topic_source *sources; /* in the order of the file */
     size_t n_sources;
     const struct config_waiting_source *waiting_sources; /* see pool/ingest/new_sources.h */
-    const struct config_handler *handlers; /* "plan" is always among them */
+    const struct config_handler *handlers; /* "plan" and CONFIG_CALL_HANDLER are always among them */
     size_t n_handlers;
     const struct config_worker *workers;
     size_t n_workers;
@@ -110,6 +110,8 @@ MUST_CHECK bool config_has(const struct config *cfg, unsigned needs, struct text
 /* NULL when there is none. */
 const struct config_tool *config_tool(const struct config *cfg, const char *name);
 const struct config_handler *config_handler(const struct config *cfg, const char *name);
+/* Whether it is the built-in handler of call records. NULL is not. */
+bool config_is_call_handler(const struct config_handler *handler);
 /* Whether its runs are queued by key, and whether the order of their submission matters then. */
 bool config_has_flow_control(const struct config_handler *h);
 bool config_keeps_order(const struct config_handler *h);

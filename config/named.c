@@ -160,11 +160,19 @@ static void apply_tools(struct loading *l, const char **names)
     l->cfg->n_tools = n;
 }
 
+static void apply_built_in(struct loading *l, const char *name, struct config_handler *handler)
+{
+    apply(l, "handler", name, handler);
+    handler->name = name;
+    handler->kind = HANDLER_PLAN;
+    config_apply_handler_defaults(l, handler);
+}
+
 /* The handler "plan" is built in: without a section it has the presets. */
 static void apply_handlers(struct loading *l, const char **names)
 {
     size_t n = collect_names(l, "handler", names);
-    struct config_handler *handlers = arena_array(l->arena, n + 1, sizeof(*handlers));
+    struct config_handler *handlers = arena_array(l->arena, n + 2, sizeof(*handlers));
     bool has_plan = false;
     for (size_t i = 0; i < n; i++) {
         bool is_plan = strcmp(names[i], "plan") == 0;
@@ -177,12 +185,9 @@ static void apply_handlers(struct loading *l, const char **names)
         config_apply_handler_kind(l, &handlers[i]);
         has_plan |= is_plan;
     }
-    if (!has_plan) {
-        apply(l, "handler", "plan", &handlers[n]);
-        handlers[n].name = "plan";
-        handlers[n].kind = HANDLER_PLAN;
-        config_apply_handler_defaults(l, &handlers[n++]);
-    }
+    if (!has_plan)
+        apply_built_in(l, "plan", &handlers[n++]);
+    apply_built_in(l, CONFIG_CALL_HANDLER, &handlers[n++]);
     l->cfg->handlers = handlers;
     l->cfg->n_handlers = n;
     config_check_schedule_names(l, l->cfg->handlers, n);
@@ -234,7 +239,7 @@ void config_apply_named(struct loading *l)
     apply_tools(l, names);
     apply_handlers(l, names);
     config_check_source_order(l);
-    size_t declared = l->cfg->n_tools + l->cfg->n_handlers - 1; // without the built-in handler
+    size_t declared = l->cfg->n_tools + l->cfg->n_handlers - 2; // without the built-in handlers
     if (declared > CONFIG_MAX_NAMES)
         config_error(l, "configuration",
                      "%zu handlers and tools exceed the limit of %d for one pod; divide them "
@@ -259,6 +264,11 @@ const struct config_handler *config_handler(const struct config *cfg, const char
         if (strcmp(cfg->handlers[i].name, name) == 0)
             return &cfg->handlers[i];
     return NULL;
+}
+
+bool config_is_call_handler(const struct config_handler *handler)
+{
+    return handler != NULL && strcmp(handler->name, CONFIG_CALL_HANDLER) == 0;
 }
 
 const struct config_key *config_key(const struct config *cfg, const char *name)

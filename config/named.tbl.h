@@ -266,7 +266,7 @@ NAMED(source, handler, TEXT, "", 0, 0, "", 0, "start, signal_or_start: the handl
 NAMED(source, signal, TEXT, "", 0, 0, "", 0, "signal, signal_or_start: the name of the signal")
 NAMED(source, event, TEXT, "", 0, 0, "", 0, "event: the name that runs wait for")
 NAMED(source, event_key, TEXT, "", 0, 0, "", 0, "event: where to find the key that runs wait for, written like task_id")
-NAMED(source, tool, TEXT, "", 0, 0, "", 0, "complete: the tool whose operations are completed")
+NAMED(source, tool, TEXT, "", 0, 0, "", 0, "start: in place of handler, the tool that is [called](../guides/calls.md#from-a-topic-of-your-own) with each event as its request. complete: the tool whose operations are completed")
 NAMED(source, operation_key, TEXT, "", 0, 0, "", 0, "complete: where to find the operation's idempotency key, written like task_id")
 NAMED(source, remote_id, TEXT, "", 0, 0, "", 0, "complete: where to find the operation's remote ID, in place of operation_key")
 NAMED(source, outcome, CHOICE, "succeeded", 0, 0, "succeeded|failed", 0, "complete: the outcome that the selected events report")

@@ -129,7 +129,8 @@ void config_print(const struct config *cfg, struct text *t)
     for (size_t i = 0; i < cfg->n_tools; i++)
         print_named(cfg, t, "tool", cfg->tools[i].name, &cfg->tools[i]);
     for (size_t i = 0; i < cfg->n_handlers; i++)
-        print_named(cfg, t, "handler", cfg->handlers[i].name, &cfg->handlers[i]);
+        if (!config_is_call_handler(&cfg->handlers[i]))
+            print_named(cfg, t, "handler", cfg->handlers[i].name, &cfg->handlers[i]);
     for (size_t i = 0; i < cfg->n_workers; i++)
         print_named(cfg, t, "worker", cfg->workers[i].name, &cfg->workers[i]);
     for (size_t i = 0; i < cfg->n_keys; i++)

@@ -122,5 +122,6 @@ void config_check_rules(struct loading *l)
     config_check_keys(l);
     config_check_inherited(l);
     for (size_t i = 0; i < l->cfg->n_handlers; i++)
-        check_handler(l, &l->cfg->handlers[i]);
+        if (!config_is_call_handler(&l->cfg->handlers[i]))
+            check_handler(l, &l->cfg->handlers[i]);
 }

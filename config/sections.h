@@ -408,6 +408,9 @@ enum config_handler_kind {
 enum { CONFIG_MAX_SIGNAL_WINDOW = 100000 };
 // Handlers and tools of one pod or build. The SQL function register() has the limit too.
 enum { CONFIG_MAX_NAMES = 10000 };
+
+/* The built-in handler of call records. It is of the kind plan. No section can have this name. */
+#define CONFIG_CALL_HANDLER "holdfast.call"
 enum config_signals { SIGNALS_NEXT_DECISION, SIGNALS_UNTIL_WAITED };
 enum config_rollback_on {
     ROLLBACK_NEVER,

@@ -78,7 +78,7 @@ static void check_action(const struct source_check *c, const struct config_topic
         const char *option;
         unsigned allowed, required;
     } rules[] = {
-        {"handler", START | EITHER, START | EITHER},
+        {"handler", START | EITHER, EITHER},
         {"max_attempts", START | EITHER, 0},
         {"labels_from", START | EITHER, 0},
         {"priority_from", START | EITHER, 0},
@@ -90,7 +90,7 @@ static void check_action(const struct source_check *c, const struct config_topic
         {"signal", SIGNAL | EITHER, SIGNAL | EITHER},
         {"event", EVENT, EVENT},
         {"event_key", EVENT, EVENT},
-        {"tool", COMPLETE, COMPLETE},
+        {"tool", START | COMPLETE, COMPLETE},
         {"operation_key", COMPLETE, 0},
         {"remote_id", COMPLETE, 0},
         {"outcome", COMPLETE, 0},
@@ -125,6 +125,18 @@ static void check_completion(const struct source_check *c, const struct config_t
             "or remote_id must be set for action = complete, but not both");
     require(c, !*s->operation_key || tool == NULL || tool->key_length == 0, "operation_key",
             "cannot find a key that the tool hashes (key_length); use remote_id");
+}
+
+/* A source that starts runs names their handler, or the tool that each of them calls. */
+static void check_start(const struct source_check *c, struct config_topic_source *s)
+{
+    require(c, *s->handler || *s->tool, "handler", "or tool must be set for action = start");
+    if (!*s->tool)
+        return;
+    require(c, !*s->handler, "tool", "and handler cannot both be set");
+    require(c, !s->ordered, "tool",
+            "is called in any order, so set ordered = false; for calls in order, use a handler");
+    s->handler = CONFIG_CALL_HANDLER;
 }
 
 static void check_tombstones(const struct source_check *c, const struct config_topic_source *s)
@@ -227,6 +239,8 @@ static void check_options(const struct source_check *c, struct config_topic_sour
     require(c, !*s->remote_id || config_is_selector(s->remote_id), "remote_id", selector);
     if (s->action == ACTION_COMPLETE)
         check_completion(c, s);
+    if (s->action == ACTION_START)
+        check_start(c, s);
     require(c, is_word(s->tenant, TOPIC_CHARACTERS ":", 64), "tenant", name);
     require(c, config_is_selector(s->task_id), "task_id", selector);
     require(c, !*s->task_id_prefix || is_word(s->task_id_prefix, TOPIC_CHARACTERS ":/", 64),

@@ -126,7 +126,7 @@ components:
   messages:
     task:
       name: task
-      title: A submission, cancel, retry, signal or signal_or_start
+      title: A submission, call, cancel, retry, signal or signal_or_start
       description: Optional headers content-type, traceparent, tracestate (W3C).
       payload:
         schemaFormat: application/schema+json;version=draft-2020-12

@@ -98,7 +98,7 @@ struct admin_reply admin_schedule_set(struct admin *a, struct span tenant, struc
     const struct config_handler *handler =
         config_handler(a->cfg, arena_dup_text(a->arena, in.handler));
     struct plan_fault fault;
-    if (handler != NULL && handler->kind == HANDLER_PLAN &&
+    if (handler != NULL && handler->kind == HANDLER_PLAN && !config_is_call_handler(handler) &&
         !plan_check(input, NULL, a->arena, &fault))
         return admin_fail(a, OUTCOME_INVALID, NULL, "input%.*s: %.*s", SPAN_ARG(fault.place),
                           SPAN_ARG(fault.what));

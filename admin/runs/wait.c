@@ -90,7 +90,7 @@ struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, c
     if (!message_decode(&raw, &limits, a->arena, &message, &reject))
         return admin_fail(a, OUTCOME_INVALID, NULL, "%s", reject.detail.p);
     if (message.type != MESSAGE_SUBMIT)
-        return admin_fail(a, OUTCOME_INVALID, NULL, "type must be submit");
+        return admin_fail(a, OUTCOME_INVALID, NULL, "type must be submit or call");
     struct submission *s = admin_submit_begin(a, dedup);
     if (s == NULL)
         return a->failure;

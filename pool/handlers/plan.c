@@ -103,6 +103,23 @@ static struct span failure_of_step(struct evaluation *e, size_t index)
     return json_build(b, failure);
 }
 
+static struct span failure_of_call(struct evaluation *e)
+{
+    struct span tool = e->graph.steps[0].tool;
+    struct json_builder *b = json_builder_new(e->arena);
+    struct json_node *failure = json_new_object(b);
+    json_put_text(b, failure, "reason", SPAN_LIT("call_failed"));
+    json_put_text(b, failure, "tool", tool);
+    json_put_text(b, failure, "operation_id", e->now->operation_id);
+    json_put_copy(b, failure, "result", e->now->result);
+    json_put_text(b, failure, "detail",
+                  span_of(arena_printf(e->arena, "the call of tool \"%.*s\" %s", SPAN_ARG(tool),
+                                       span_eq_text(e->now->status, "cancelled")
+                                           ? "was cancelled"
+                                           : "failed; the field result says why")));
+    return json_build(b, failure);
+}
+
 /* ---- requests with their references resolved ---- */
 
 struct resolving {
@@ -143,6 +160,10 @@ static struct json_node *resolve_reference(void *opaque, const struct json_value
 /* The canonical request of a step; false: the failure is set. */
 static bool resolve_request(struct evaluation *e, const struct plan_step *step, struct span *ret)
 {
+    if (e->run->is_call) {
+        *ret = canon_write(step->request, e->arena);
+        return true;
+    }
     struct resolving r = {e, json_builder_new(e->arena)};
     struct span place = json_pointer_append(step->place, SPAN_LIT("request"), e->arena);
     struct json_ref_fault fault;
@@ -227,6 +248,8 @@ static bool may_start(const struct evaluation *e, size_t index)
 
 static struct span output_of(struct evaluation *e)
 {
+    if (e->run->is_call)
+        return e->now->result != NULL ? json_write(e->now->result, e->arena) : SPAN_LIT("null");
     struct json_builder *b = json_builder_new(e->arena);
     struct json_node *output = json_new_object(b);
     struct json_node *steps = json_new_object(b);
@@ -276,7 +299,7 @@ static void decide(struct evaluation *e)
         open_n += e->now[i].state == STEP_OPEN ? 1 : 0;
         succeeded_n += e->now[i].state == STEP_SUCCEEDED ? 1 : 0;
         if (e->now[i].state == STEP_FAILED && span_is_null(e->failure))
-            e->failure = failure_of_step(e, i);
+            e->failure = e->run->is_call ? failure_of_call(e) : failure_of_step(e, i);
     }
     if (succeeded_n == e->graph.n) {
         e->ret->next = PLAN_SUCCEEDED;
@@ -322,8 +345,11 @@ void plan_evaluate(const struct plan_run *run, const struct plan_tool *tools, si
         return;
     }
     struct plan_fault fault;
-    if (!plan_read(input, arena, &e.graph, &fault) || !plan_acyclic(&e.graph, arena, &fault)) {
-        fail_plan(&e, "plan_invalid", fault.place, fault.what);
+    bool valid = run->is_call ? plan_read_call(input, arena, &e.graph, &fault)
+                              : plan_read(input, arena, &e.graph, &fault) &&
+                                    plan_acyclic(&e.graph, arena, &fault);
+    if (!valid) {
+        fail_plan(&e, run->is_call ? "invalid_input" : "plan_invalid", fault.place, fault.what);
         return;
     }
     struct plan_memo *memo = run->memo;

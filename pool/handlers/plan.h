@@ -42,6 +42,10 @@ struct json_value;
 MUST_CHECK bool plan_check_value(const struct json_value *input, const struct plan_names *tools,
                                  struct arena *arena, struct plan_fault *ret_fault);
 
+/* The same for the input of a call record, {"tool", "request"}. */
+MUST_CHECK bool plan_check_call(const struct json_value *input, const struct plan_names *tools,
+                                struct arena *arena, struct plan_fault *ret_fault);
+
 /* A tool as this pod declares it: what is stored with an operation and decides about it. */
 struct plan_tool {
     struct span name;
@@ -62,6 +66,7 @@ struct plan_run {
     struct span input;
     struct span operations; /* JSON array as acquire answers it; NULL: none */
     struct plan_memo *memo; /* optional; with it, `operations` may hold only the changes */
+    bool is_call; /* of a call record: one step with an opaque request, whose result is the output */
 };
 
 struct plan_intent {

@@ -30,6 +30,13 @@ static void place_id(struct plan_graph *graph, size_t index)
     graph->slots[at] = index + 1;
 }
 
+struct plan_graph plan_of_step(struct plan_step *step, struct arena *arena)
+{
+    struct plan_graph graph = {step, 1, arena_array(arena, 2, sizeof(size_t)), 2};
+    place_id(&graph, 0);
+    return graph;
+}
+
 static struct span place_of(struct arena *arena, struct span parent, const char *member)
 {
     return json_pointer_append(parent, span_of(member), arena);
@@ -366,6 +373,14 @@ bool plan_check_value(const struct json_value *input, const struct plan_names *t
 {
     struct plan_graph graph;
     return plan_read(input, arena, &graph, ret_fault) && plan_acyclic(&graph, arena, ret_fault) &&
+           (tools == NULL || tools_known(&graph, tools, arena, ret_fault));
+}
+
+bool plan_check_call(const struct json_value *input, const struct plan_names *tools,
+                     struct arena *arena, struct plan_fault *ret_fault)
+{
+    struct plan_graph graph;
+    return plan_read_call(input, arena, &graph, ret_fault) &&
            (tools == NULL || tools_known(&graph, tools, arena, ret_fault));
 }
 

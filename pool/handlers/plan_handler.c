@@ -1,4 +1,4 @@
-/* The built-in handler kind `plan`. */
+/* The built-in handler kind `plan`, which also executes call records. */
 #include "base/log.h"
 #include "pool/handlers/handler_int.h"
 
@@ -36,8 +36,13 @@ static void leave_to_others(struct pool *p, struct session *s, const struct plan
 static void evaluate_plan(struct pool *p, struct session *s)
 {
     struct arena *arena = session_step(s);
-    struct plan_run run = {s->tenant, s->run_id,     s->first_run_id,
-                           s->input,  s->operations, s->history != NULL ? &s->history->plan : NULL};
+    struct plan_run run = {.tenant = s->tenant,
+                           .run_id = s->run_id,
+                           .first_run_id = s->first_run_id,
+                           .input = s->input,
+                           .operations = s->operations,
+                           .memo = s->history != NULL ? &s->history->plan : NULL,
+                           .is_call = config_is_call_handler(s->config)};
     struct plan_decision plan;
     size_t tool_n;
     const struct plan_tool *tools = directory_tools(p, s, arena, &tool_n);

@@ -27,6 +27,11 @@ struct plan_graph {
  */
 MUST_CHECK bool plan_read(const struct json_value *input, struct arena *arena,
                           struct plan_graph *ret, struct plan_fault *ret_fault);
+/* The same for the input of a call record. */
+MUST_CHECK bool plan_read_call(const struct json_value *input, struct arena *arena,
+                               struct plan_graph *ret, struct plan_fault *ret_fault);
+/* The graph of one step, which it borrows. */
+struct plan_graph plan_of_step(struct plan_step *step, struct arena *arena);
 /* False, with the steps of one cycle named in the fault. */
 MUST_CHECK bool plan_acyclic(const struct plan_graph *graph, struct arena *arena,
                              struct plan_fault *ret_fault);

@@ -54,7 +54,8 @@ struct json_node *shared_settings(const struct config *cfg, struct json_builder 
         json_put_bool(b, keys, cfg->keys[i].name, true);
     json_put_node(b, settings, "keys", keys);
     for (size_t i = 0; i < cfg->n_handlers; i++)
-        put_handler(&cfg->handlers[i], b, settings, arena);
+        if (!config_is_call_handler(&cfg->handlers[i])) /* it has no settings */
+            put_handler(&cfg->handlers[i], b, settings, arena);
     for (size_t i = 0; i < cfg->n_tools; i++)
         put_tool(&cfg->tools[i], b, settings, arena);
     return settings;

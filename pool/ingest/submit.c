@@ -207,7 +207,9 @@ static bool check_plan(struct submit *s, struct task_record *r)
     struct plan_fault fault;
     struct plan_names tools = names_tools(s->pool->names);
     const struct json_value *input = r->message.input_value;
-    if (plan_check_value(input, &tools, r->arena, &fault))
+    bool is_call = span_eq_text(r->message.handler, CONFIG_CALL_HANDLER);
+    auto is_valid = is_call ? plan_check_call : plan_check_value;
+    if (is_valid(input, &tools, r->arena, &fault))
         return true;
     /* perhaps a pod has just declared that tool */
     bool awaited = !s->pool->cfg->pod.development && awaits_application(s);
@@ -215,14 +217,16 @@ static bool check_plan(struct submit *s, struct task_record *r)
         return false;
     for (;;) {
         tools = names_tools(s->pool->names);
-        if (plan_check_value(input, &tools, r->arena, &fault))
+        if (is_valid(input, &tools, r->arena, &fault))
             return true;
-        if (!awaited || !plan_check_value(input, NULL, r->arena, &(struct plan_fault){0}))
+        if (!awaited || !is_valid(input, NULL, r->arena, &(struct plan_fault){0}))
             break;
         if (!await_names(s, &awaited))
             return false;
     }
-    struct span place = span_of(arena_printf(r->arena, "/input%.*s", SPAN_ARG(fault.place)));
+    struct span place = is_call && fault.place.n > 0
+                            ? fault.place
+                            : span_of(arena_printf(r->arena, "/input%.*s", SPAN_ARG(fault.place)));
     struct span detail =
         span_of(arena_printf(r->arena, "%.*s: %.*s", SPAN_ARG(place), SPAN_ARG(fault.what)));
     record_reject(r, REJECT_OUT_OF_RANGE, place, detail);

@@ -6,6 +6,7 @@
 #include "schemas/codec/canon.h"
 #include "schemas/codec/input_digest.h"
 #include "schemas/codec/rfc3339.h"
+#include "schemas/messages/call.h"
 #include "schemas/messages/envelope_int.h"
 #include "schemas/messages/kafka_record.h"
 #include "schemas/messages/message_int.h"
@@ -180,9 +181,9 @@ static bool read_type(const struct json_value *root, struct arena *arena, enum m
                       struct reject *ret_reject)
 {
     const struct json_value *v = json_get(root, "type");
-    if (is_unset(root, "type"))
-        return true; /* a submission */
     struct span word = json_text(v);
+    if (is_unset(root, "type") || span_eq_text(word, "call"))
+        return true; /* a submission */
     if (word.p == NULL)
         return message_refuse(ret_reject, arena, REJECT_WRONG_TYPE, SPAN_LIT("/type"),
                               "\"type\" must be a string, not %s", json_kind_name(json_kind(v)));
@@ -194,7 +195,7 @@ static bool read_type(const struct json_value *root, struct arena *arena, enum m
     }
     const char *near = nearest_word(word, type_words);
     return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/type"),
-                          "\"type\" must be submit, cancel, retry, signal or signal_or_start%s%s%s",
+                          "\"type\" must be submit, call, cancel, retry, signal or signal_or_start%s%s%s",
                           near ? "; did you mean \"" : "", near ? near : "",
                           near ? "\"?" : source_advice(root));
 }
@@ -212,6 +213,8 @@ static bool refuse_field(const struct json_value *root, struct span name, enum m
     const char *advice = source_advice(root);
     if (type == MESSAGE_RETRY && is_operator_option(name)) {
         advice = "; use holdfast retry or the API for this option";
+    } else if (type == MESSAGE_SUBMIT && (span_eq_text(name, "tool") || span_eq_text(name, "request"))) {
+        advice = "; to call a tool, add \"type\": \"call\"";
     } else if (*advice == '\0' && message_field(name) == NULL) {
         const char *near = message_nearest_field(name, type);
         advice = near != NULL ? arena_printf(arena, "; did you mean \"%s\"?", near)
@@ -371,6 +374,7 @@ static bool decode(const struct raw_record *record, const struct message_limits 
     if (!envelope_open(record, max_bytes, arena, e, ret_reject) ||
         !check_object(e, arena, ret_reject) || !upload_unwrap(&e->value, arena, m, ret_reject) ||
         !read_type(e->value, arena, &m->type, ret_reject) ||
+        !call_to_submission(&e->value, arena, ret_reject) ||
         !read_fields(e->value, limits, arena, m, ret_reject) ||
         !upload_check_sizes(m, arena, ret_reject) ||
         !check_dedup(m, arena, ret_reject) || !check_together(limits, arena, m, ret_reject))

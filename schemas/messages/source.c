@@ -1,6 +1,7 @@
 #include "schemas/messages/source.h"
 
 #include "schemas/codec/canon.h"
+#include "schemas/messages/call.h"
 #include "schemas/messages/envelope_int.h"
 #include "schemas/messages/kafka_record.h"
 #include "schemas/messages/message_int.h"
@@ -106,6 +107,18 @@ static bool read_value(const struct event *e, const char *field, struct message 
                               e->reject);
 }
 
+static bool read_input(const struct config_topic_source *source, const struct event *e,
+                       struct message *m)
+{
+    if (source->tool[0] == '\0')
+        return read_value(e, "input", m);
+    if (!call_check_depth(e->envelope.value, e->arena, e->reject))
+        return false;
+    m->input_value = call_input(span_of(source->tool), e->envelope.value, e->arena);
+    m->input = canon_write(m->input_value, e->arena);
+    return true;
+}
+
 static struct selection selection_of(const struct event *e)
 {
     return (struct selection){e->selectable, e->metadata, e->arena, e->reject};
@@ -128,7 +141,7 @@ static bool make_message(const struct config_topic_source *source, const struct 
     bool starts = IN_STARTS & (1U << m->type);
     bool signals = IN_SIGNALS & (1U << m->type);
     const struct selection from = selection_of(e);
-    if ((starts && !read_value(e, "input", m)) || (signals && !read_value(e, "payload", m)) ||
+    if ((starts && !read_input(source, e, m)) || (signals && !read_value(e, "payload", m)) ||
         !select_receiver(source, e, m) || !source_select_tenant(source, &from, m))
         return false;
     if (m->type == MESSAGE_CANCEL)

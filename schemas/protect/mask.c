@@ -193,9 +193,15 @@ const struct json_value *mask_run_value(const struct config *cfg, struct span ha
         v = mask_agent_value(cfg, v, arena);
     if (known != NULL && known->kind != HANDLER_PLAN)
         return v;
+    if (config_is_call_handler(known)) /* its output is its tool's result */
+        v = mask_tool_value(cfg, NULL, v, arena);
+    if (json_get(v, "tool") != NULL)
+        v = hide_tools(cfg, NULL, "/request", v, arena);
+    v = hide_tools(cfg, NULL, "/answer", v, arena); /* of a failed plan */
+    v = hide_tools(cfg, NULL, "/answer/body", v, arena);
     v = hide_tools(cfg, NULL, "/steps/*/result", v, arena);
     v = hide_tools(cfg, NULL, "/steps/*/request", v, arena);
-    v = hide_tools(cfg, NULL, "/result", v, arena); /* of a failed plan: the refusal */
+    v = hide_tools(cfg, NULL, "/result", v, arena); /* of a failed call: the refusal */
     return hide_tools(cfg, NULL, "/result/body", v, arena);
 }
 

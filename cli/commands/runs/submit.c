@@ -40,6 +40,24 @@ static bool put_input(const struct invocation *inv, struct arena *arena, struct 
     return true;
 }
 
+// The record's fields that say what to execute.
+static bool put_work(const struct invocation *inv, struct arena *arena, struct json_builder *b,
+                     struct json_node *o)
+{
+    const char *handler = invocation_value(inv, "handler"), *tool = invocation_value(inv, "tool");
+    if (tool == NULL) {
+        json_put_text(b, o, "handler", span_of(handler != NULL ? handler : "plan"));
+        return put_input(inv, arena, b, o);
+    }
+    const struct json_value *request;
+    if (!json_option(inv, "request", arena, &request))
+        return false;
+    json_put_text(b, o, "type", SPAN_LIT("call"));
+    json_put_text(b, o, "tool", span_of(tool));
+    json_put_copy(b, o, "request", request);
+    return true;
+}
+
 // A value is a delay only if it has a unit. One with a colon is left to the record's validation.
 static bool put_time(const struct invocation *inv, struct json_builder *b, struct json_node *o,
                      const char *option, const char *member)
@@ -99,11 +117,9 @@ static bool flags_record(const struct invocation *inv, struct arena *arena, stru
         if (invocation_value(inv, texts[i].option) != NULL)
             json_put_text(b, o, texts[i].member, span_of(invocation_value(inv, texts[i].option)));
     json_put_text(b, o, "by", span_of(session_by(inv)));
-    const char *handler = invocation_value(inv, "handler");
-    json_put_text(b, o, "handler", span_of(handler != NULL ? handler : "plan"));
     if (!put_time(inv, b, o, "not-before", "not_before") ||
         !put_time(inv, b, o, "deadline", "deadline") || !put_labels(inv, arena, b, o) ||
-        !put_input(inv, arena, b, o) ||
+        !put_work(inv, arena, b, o) ||
         !put_number(inv, b, o, "priority", "priority", -1000, 1000) ||
         !put_number(inv, b, o, "concurrency-limit", "concurrency_limit", 1,
                     MESSAGE_MAX_CONCURRENCY) ||
@@ -146,6 +162,11 @@ int command_submit(struct invocation *inv)
         return say_usage(inv, "--task and FILE cannot be used together");
     if (invocation_argument(inv, 0) != NULL && invocation_flag(inv, "label"))
         return say_usage(inv, "--label needs --task; in a FILE, give each record \"labels\"");
+    bool calls = invocation_flag(inv, "tool");
+    if (calls && (invocation_flag(inv, "handler") || invocation_flag(inv, "input")))
+        return say_usage(inv, "--tool takes --request, and neither --handler nor --input");
+    if (calls ? invocation_argument(inv, 0) != NULL : invocation_flag(inv, "request"))
+        return say_usage(inv, "a call needs --task and --tool");
     const char *dedup = invocation_value(inv, "dedup");
     bool by_task = dedup != NULL && strcmp(dedup, "task_id") == 0;
     if (dedup != NULL && !by_task && strcmp(dedup, "none") != 0)

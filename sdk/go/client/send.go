@@ -130,6 +130,19 @@ func Submit[In, Out any](ctx context.Context, c *Client, task *holdfast.Task[In,
 	return sendAndFollow[Out](ctx, c, r, time.Second)
 }
 
+// Call sends a task that makes one call of the tool. Its output is the tool's result.
+func Call[Out any](ctx context.Context, c *Client, tool string, request any, opts ...SubmitOpts) (*Submission[Out], error) {
+	text, err := jsonvalue.Encode("the request", request)
+	if err = cmp.Or(names.Identifier("tool", tool), err); err != nil {
+		return nil, err
+	}
+	if string(text) == "null" {
+		text = []byte("{}")
+	}
+	input := map[string]any{"tool": tool, "request": json.RawMessage(text)}
+	return Submit(ctx, c, holdfast.TaskNamed[map[string]any, Out]("holdfast.call"), input, opts...)
+}
+
 // RetryOpts are the options of [Retry].
 type RetryOpts struct {
 	// Fresh repeats every step and effect.

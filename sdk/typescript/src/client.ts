@@ -27,7 +27,7 @@ import { Poller } from "./client/poller.js";
 import { Results } from "./client/results.js";
 import { follow, request as sendRequest, type StreamEvent, type StreamOptions } from "./streams.js";
 import { revive } from "./values/type-changes.js";
-import { type Duration, encode, identifier, optionalMs, plainInput, plainPayload, snakeCase } from "./values/values.js";
+import { type Duration, encode, identifier, optionalMs, plain, plainInput, plainPayload, snakeCase } from "./values/values.js";
 import { type SentRequest, Wait } from "./client/wait.js";
 import { inTest } from "./worker/host.js";
 
@@ -186,6 +186,12 @@ export class Client {
       ...snakeCase(fields),
       ordered: options.ordered ?? (typeof task !== "string" && ORDERING_OPTIONS.some((option) => task.options?.[option])),
     });
+  }
+
+  /** Submits a task that makes one call of the tool. Its output is the tool's result. */
+  async call<Out = unknown>(tool: string, request?: unknown, options?: SubmitOptions): Promise<Submission<Out>> {
+    const input = { tool: identifier("tool", tool), request: plain("the request", request ?? {}) };
+    return this.submit<unknown, Out>("holdfast.call", input, options);
   }
 
   /** Refers to a task that was submitted earlier. Without the API, its result is searched for in Kafka. */

@@ -17,6 +17,12 @@ BEGIN
     FROM @schema@.control c, generate_series(1, cardinality(p_tenants)) AS g(n));
 END $$;
 
+-- call_handler: the built-in handler of call records, whose input is {"tool", "request"}.
+CREATE OR REPLACE FUNCTION @schema@.call_handler() RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+SELECT 'holdfast.call'
+$$;
+
 -- submission_error: why these fields do not make a valid task, or NULL. The rules are those of a task record. Internal.
 CREATE OR REPLACE FUNCTION @schema@.submission_error(p_tenant text, p_handler text, p_input jsonb, p_priority integer,
     p_max_attempts integer) RETURNS text
@@ -33,6 +39,10 @@ BEGIN
         WHEN NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = p_handler)
             THEN format('no pod has declared the handler "%s"; check the name, or start a pod or worker with it first', p_handler)
         WHEN jsonb_typeof(p_input) IS DISTINCT FROM 'object' THEN 'input must be a JSON object'
+        WHEN p_handler = @schema@.call_handler() AND NOT p_input ? '$sealed'
+             AND NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'tool' AND g.name = p_input ->> 'tool')
+            THEN format('no pod has declared the tool "%s"; check the name, or start a pod or worker with it first',
+                        p_input ->> 'tool')
         WHEN @schema@.payload_bytes(p_input, @schema@.max_value_bytes()) > @schema@.max_value_bytes()
             THEN 'input exceeds 16 MiB; store it elsewhere and pass a reference'
         WHEN jsonb_path_exists(p_input, 'strict $.**{63}') THEN 'input is nested too deeply'

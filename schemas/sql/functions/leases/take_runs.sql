@@ -99,7 +99,8 @@ BEGIN
     -- Before the leases are written: what the previous term left behind.
     IF true = ANY (o_started || o_takeovers) THEN
         WITH begun AS (
-            SELECT r.run_id, r.tenant_id, r.task_id, r.status, l.epoch, l.owner, r.inline_created AND l.epoch = 0 AND r.revision = 0 AS inline,
+            SELECT r.run_id, r.tenant_id, r.task_id, r.handler, r.status, l.epoch, l.owner,
+                   r.inline_created AND l.epoch = 0 AND r.revision = 0 AS inline,
                    r.revision + (r.status = 'pending')::integer AS revision,
                    CASE WHEN r.status = 'pending' THEN 'started' ELSE 'taken_over' END AS kind,
                    CASE WHEN r.status <> 'pending' THEN jsonb_build_object('from_epoch', l.epoch, 'after_ms',
@@ -115,7 +116,7 @@ BEGIN
         )
         SELECT array_agg(ROW(u.run_id, u.tenant_id, u.task_id, 'run.' || u.kind, u.epoch + 1, u.revision,
                              CASE WHEN u.takeover IS NOT NULL THEN jsonb_build_object('takeover', u.takeover) END)::@schema@.new_event)
-        INTO v_events FROM begun u;
+        INTO v_events FROM begun u WHERE u.kind <> 'started' OR u.handler <> @schema@.call_handler();
         PERFORM @schema@.emit_events(p_t, v_events);
     END IF;
 

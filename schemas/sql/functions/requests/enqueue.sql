@@ -24,13 +24,16 @@ END $$;
 -- enqueue: submits a task in the caller's transaction and returns its run ID.                         interface; operator
 -- Applications call it through the submitter role (grants.sql).
 -- A task_id that already has a run gets no new one; its last run is returned, with a notice. Without task_id, one is generated.
+-- With tool and request in place of handler and input, the task is a call record.
 -- Errors: 22023 for an invalid field, or a task_id that was submitted with another input, start time or handler;
 --         25001; 55P03 if another open transaction holds the same task_id for 5 s.
 -- Locks: the task, until the caller's transaction ends.
-CREATE OR REPLACE FUNCTION @iface@.enqueue(handler text, input jsonb DEFAULT '{}', task_id text DEFAULT NULL,
-    tenant_id text DEFAULT 'default', priority integer DEFAULT 0, not_before timestamptz DEFAULT NULL,
+CREATE OR REPLACE FUNCTION @iface@.enqueue(handler text DEFAULT NULL, input jsonb DEFAULT '{}',
+    task_id text DEFAULT NULL, tenant_id text DEFAULT 'default', priority integer DEFAULT 0,
+    not_before timestamptz DEFAULT NULL,
     deadline timestamptz DEFAULT NULL, max_attempts integer DEFAULT NULL, concurrency_key text DEFAULT NULL,
-    concurrency_limit integer DEFAULT NULL, labels jsonb DEFAULT NULL, traceparent text DEFAULT NULL) RETURNS uuid
+    concurrency_limit integer DEFAULT NULL, labels jsonb DEFAULT NULL, traceparent text DEFAULT NULL,
+    tool text DEFAULT NULL, request jsonb DEFAULT NULL) RETURNS uuid
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -49,6 +52,14 @@ DECLARE
     v_error   text;
 BEGIN
     PERFORM @schema@.read_committed('enqueue');
+    IF num_nonnulls(tool, request) > 0 THEN
+        IF tool IS NULL OR handler IS NOT NULL OR input <> '{}' THEN
+            RAISE EXCEPTION 'enqueue: a call has a tool and a request, and neither a handler nor an input'
+                USING ERRCODE = '22023';
+        END IF;
+        handler := @schema@.call_handler();
+        input := jsonb_build_object('tool', tool, 'request', coalesce(nullif(request, 'null'), '{}'));
+    END IF;
     v_error := coalesce(@schema@.submission_error(tenant_id, handler, input, priority, max_attempts),
         @schema@.task_options_error(task_id, not_before, deadline, concurrency_key, concurrency_limit, labels), CASE
         WHEN input ? '$sealed' THEN 'the input field "$sealed" is reserved'

@@ -62,7 +62,7 @@ BEGIN
         INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
         VALUES (p_run_id, p_tenant, p_handler, coalesce(p_priority, 0), t);
     END IF;
-    IF c.omits_started OR NOT v_leased THEN
+    IF c.omits_started OR NOT v_leased OR p_handler = @schema@.call_handler() THEN
         RETURN true;
     END IF;
     RETURN @schema@.emit_event(t, c, p_run_id, p_tenant, p_task, 'run.started', 1, 1, '{}');

@@ -9,9 +9,9 @@ DECLARE
     v_held     uuid[] := '{}'; -- the runs that wait for flow control
     v_events   @schema@.new_event[];
     v_defaults jsonb := '{}';  -- max_attempts by handler
+    v_queued   integer := 0;   -- the runs that are not leased
     m          @schema@.new_run;
     -- Whether any run is of this kind. A statement that none needs is skipped.
-    v_queued   boolean;
     v_labelled boolean;
     v_limited  boolean;
     v_delayed  boolean;
@@ -23,8 +23,8 @@ BEGIN
     END IF;
     FOREACH m IN ARRAY p_runs LOOP
         IF m.attempt IS NULL THEN
-            v_queued := true;
-        ELSE
+            v_queued := v_queued + 1;
+        ELSIF m.handler <> @schema@.call_handler() THEN
             v_events := v_events || ROW(m.run_id, m.tenant_id, m.task_id, 'run.started', 1, 1, NULL)::@schema@.new_event;
         END IF;
         CONTINUE WHEN m.max_attempts IS NOT NULL
@@ -40,7 +40,7 @@ BEGIN
     END LOOP;
     -- A new batch, the next run of continue_as_new and the retry of a waiting run already have their key. Any other
     -- retry of a batch or its member needs it.
-    IF v_queued THEN
+    IF v_queued > 0 THEN
         v_held := ARRAY(
             SELECT n.run_id FROM unnest(p_runs) n
             WHERE n.attempt IS NULL AND (n.detail ?| '{batch_size,continued_from,keeps_keys}') IS NOT TRUE
@@ -75,7 +75,7 @@ BEGIN
     SELECT n.run_id, CASE WHEN n.attempt IS NOT NULL THEN p_owner END, num_nonnulls(n.attempt),
            CASE WHEN n.attempt IS NOT NULL THEN p_until ELSE 'epoch' END, p_t, n.handler
     FROM unnest(p_runs) n;
-    IF v_queued THEN
+    IF v_queued > 0 THEN
         PERFORM @schema@.note_returning_run(n.run_id, n.tenant_id, n.task_id)
         FROM @schema@.control c, unnest(CASE WHEN c.lost_before IS NOT NULL THEN p_runs END) n
         WHERE n.attempt IS NULL AND @schema@.may_be_lost(n.run_id, n.tenant_id, n.task_id, c.lost_before);
@@ -90,7 +90,7 @@ BEGIN
     IF v_held <> '{}' THEN
         PERFORM @schema@.hold_for_flow(p_t, ARRAY(SELECT n FROM unnest(p_runs) n WHERE n.run_id = ANY (v_held)));
     END IF;
-    IF coalesce(cardinality(v_events), 0) + cardinality(v_held) < cardinality(p_runs) THEN
+    IF cardinality(v_held) < v_queued THEN
         INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
         SELECT n.run_id, n.tenant_id, n.handler, coalesce(n.priority, 0), p_t FROM unnest(p_runs) n
         WHERE coalesce(n.not_before <= p_t, true) AND n.attempt IS NULL AND n.run_id <> ALL (v_held);

@@ -33,6 +33,7 @@ from ._values._values import (
     identifier,
     milliseconds,
     plain_input,
+    plain_request,
     signal_payload,
     without_none,
 )
@@ -48,6 +49,7 @@ _POSITION_SECONDS = 10
 _STATUS_GRACE_SECONDS = 2
 _ASYNC_THREADS = 8
 _MAX_RECORD_BYTES = 900_000
+_CALL_HANDLER = "holdfast.call"
 _ORDERING_OPTIONS = ("ordered", "debounce_ms", "stop_on_failure", "entity")
 _DEFAULT_DEDUP = {None: "task_id", "cancel_previous": "none", "join": "none"}  # by on_active
 
@@ -297,6 +299,11 @@ class Client:
         for _ in range(2 if replaces else 1):  # see Wait.replaces
             self._send(dict(record))
         return Submission(task_id, self, start, request_id, function, replaces, name)
+
+    def call(self, tool: str, request: object = None, **options: Unpack[SubmitOptions]) -> Submission[Any]:
+        """Submit a task that makes one call of the tool. Its output is the tool's result."""
+        call = {"tool": identifier("tool", tool), "request": plain_request(request)}
+        return self.submit(_CALL_HANDLER, call, **options)
 
     def task(self, task_id: str) -> Submission[Any]:
         """Refer to a task that was submitted earlier. Without the API, its result is searched for in Kafka."""
@@ -579,6 +586,9 @@ class AsyncClient:
     async def submit(self, task: str, input: object = ..., **options: Unpack[SubmitOptions]) -> Submission[Any]: ...
     async def submit(self, task: Any, input: object = None, **options: Unpack[SubmitOptions]) -> Submission[Any]:
         return await self._call(lambda: self._client.submit(task, input, **options))
+
+    async def call(self, tool: str, request: object = None, **options: Unpack[SubmitOptions]) -> Submission[Any]:
+        return await self._call(lambda: self._client.call(tool, request, **options))
 
     async def task(self, task_id: str) -> Submission[Any]:
         return self._client.task(task_id)

@@ -277,6 +277,11 @@ def plain_input(task: Any, value: object, preserve: bool | None = None) -> Objec
     return plain_object("the input", value, input_type(task), PRIVATE, input_receiver(task, preserve))
 
 
+def plain_request(value: object) -> Any:
+    """Return the request of a call record. It is ordinary JSON, because the tool may be of any kind."""
+    return plain("the request", {} if value is None else value, None, PRIVATE)
+
+
 def plain_payload(value: object) -> Any:
     """Return a signal's payload. The sender does not know the receiver's type."""
     return plain("the payload", value, None, PRIVATE)

@@ -2,6 +2,7 @@ package holdfast.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.Context;
@@ -9,6 +10,7 @@ import holdfast.HoldfastException;
 import holdfast.NoReplyException;
 import holdfast.Options;
 import holdfast.Task;
+import holdfast.Tool;
 import holdfast.Tool;
 import holdfast.internal.Entities;
 import holdfast.internal.Json;
@@ -196,20 +198,39 @@ public final class Client implements AutoCloseable {
 
     /** A second submission with the same task ID joins the first, unless {@link SubmitOptions#dedup} says so. */
     public <I, O> Submission<O> submit(Task<I, O> task, I input, SubmitOptions options) {
-        if (options.options().containsKey("signal_id")) {
+        ObjectNode record = start(task, input, options);
+        if (ORDERING_OPTIONS.stream().map(task.options()::get).anyMatch(Boolean.TRUE::equals)
+                || task.options().containsKey("debounce_ms")) {
+            record.put("ordered", true);
+        }
+        return submitRecord(record, task.outputType());
+    }
+
+    /** Submits a task that makes one call of the tool, under a new UUID. Its output is the tool's result. */
+    public <I, O> Submission<O> call(Tool<I, O> tool, I request) {
+        return call(tool, request, SubmitOptions.DEFAULT);
+    }
+
+    /** A second call with the same task ID joins the first, unless {@link SubmitOptions#dedup} says so. */
+    public <I, O> Submission<O> call(Tool<I, O> tool, I request, SubmitOptions options) {
+        JsonNode body = request == null ? Json.object() : Values.encode("the request", request, tool.inputType());
+        ObjectNode record = Json.object(
+                        "handler", "holdfast.call", "input", Json.object("tool", tool.name(), "request", body))
+                .setAll((ObjectNode) Json.node(options.options()));
+        return submitRecord(record, tool.outputType());
+    }
+
+    private <O> Submission<O> submitRecord(ObjectNode record, JavaType outputType) {
+        if (record.has("signal_id")) {
             throw new IllegalArgumentException("signalId applies only to signalOrStart");
         }
         String requestId = Names.newId();
-        ObjectNode record = start(task, input, options).put("request_id", requestId);
+        record.put("request_id", requestId);
         String onActive = record.path("on_active").textValue();
         if (!"reject".equals(onActive)) {
             record.putIfAbsent("dedup", Json.node(onActive == null ? "task_id" : "none"));
         }
         boolean replaces = "none".equals(record.path("dedup").textValue());
-        if (ORDERING_OPTIONS.stream().map(task.options()::get).anyMatch(Boolean.TRUE::equals)
-                || task.options().containsKey("debounce_ms")) {
-            record.put("ordered", true);
-        }
         record.putIfAbsent("task_id", Json.node(requestId));
         Map<TopicPartition, Long> position =
                 kafka.endOffsets(POSITION_AGE, record.get("task_id").asText());
@@ -219,11 +240,11 @@ public final class Client implements AutoCloseable {
         return new Submission<>(
                 this,
                 record.get("task_id").asText(),
-                task.outputType(),
+                outputType,
                 position,
                 requestId,
                 replaces,
-                task.name(),
+                record.get("handler").asText(),
                 null);
     }
 
