@@ -59,6 +59,7 @@ channels:
       operationSucceeded: {$ref: '#/components/messages/operationSucceeded'}
       operationFailed: {$ref: '#/components/messages/operationFailed'}
       operationUnknown: {$ref: '#/components/messages/operationUnknown'}
+      operationNeedsDecision: {$ref: '#/components/messages/operationNeedsDecision'}
       operationCancelled: {$ref: '#/components/messages/operationCancelled'}
       operationContradiction: {$ref: '#/components/messages/operationContradiction'}
       submissionDuplicate: {$ref: '#/components/messages/submissionDuplicate'}
@@ -323,6 +324,18 @@ components:
       payload:
         schemaFormat: application/schema+json;version=draft-2020-12
         schema: {$ref: './json/result.operation.unknown.schema.json'}
+      bindings:
+        kafka:
+          key: {type: string, description: task_id}
+    operationNeedsDecision:
+      name: operationNeedsDecision
+      title: operation.needs_decision
+      headers:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.headers.schema.json'}
+      payload:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.operation.needs_decision.schema.json'}
       bindings:
         kafka:
           key: {type: string, description: task_id}

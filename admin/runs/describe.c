@@ -107,6 +107,7 @@ struct admin_reply admin_describe(struct admin *a, struct span tenant, const cha
         json_set(b, run, SPAN_LIT("rollback"), json_new_copy(b, json_get(extra, "rollback")));
         for (struct json_iter field = json_iter(extra); json_next(&field);)
             if (span_starts_with(field.key, SPAN_LIT("left_over")) ||
+                span_starts_with(field.key, SPAN_LIT("calls")) ||
                 span_eq_text(field.key, "standing") || span_eq_text(field.key, "failing") ||
                 span_eq_text(field.key, "ended_by") ||
                 span_starts_with(field.key, SPAN_LIT("stop")))

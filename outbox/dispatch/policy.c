@@ -47,6 +47,8 @@ static void give_up(struct dispatch *d, const char *error, int32_t attempts, int
         json_parse(d->evidence, NULL, d->arena, &evidence, &invalid) &&
         json_get(evidence, "detail") != NULL)
         json_put_copy(b, result, "detail", json_get(evidence, "detail"));
+    if (d->verdict == VERDICT_UNKNOWN) // failure_outcome() in SQL tells it from a refusal by this
+        d->evidence = evidence_with(d->evidence, "gave_up", span_of(error), d->arena);
     d->verdict = VERDICT_FAILED_FINAL;
     d->result = json_build(b, result);
 }

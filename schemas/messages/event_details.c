@@ -1,7 +1,9 @@
 /* Turns what the database knows about an event's run or record into fields and headers. */
 #include "schemas/messages/event_details.h"
 
+#include "base/text.h"
 #include "schemas/messages/reply.h"
+#include "schemas/protect/seal.h"
 
 enum { MAX_REASON_BYTES = 200 };
 
@@ -51,6 +53,43 @@ static struct span reason_of(const struct json_value *failure)
     return reason.n > 0 ? reason : SPAN_LIT("failed");
 }
 
+static void put_calls(const struct json_value *from, struct json_builder *b, struct json_node *o)
+{
+    put_if_present(b, o, "calls", json_get(from, "calls"));
+    put_if_present(b, o, "calls_truncated", json_get(from, "calls_truncated"));
+}
+
+static bool is_text(struct span value)
+{
+    for (size_t at = 0, n; at < value.n; at += n) {
+        n = utf8_length((const unsigned char *)value.p + at, value.n - at);
+        if (n == 0 || value.p[at] == '\0')
+            return false;
+    }
+    return true;
+}
+
+/* As in a published message, a value that is not text goes to "headers_base64". */
+static void put_headers(const struct config *cfg, struct span stored, struct json_builder *b,
+                        struct json_node *o, struct arena *arena)
+{
+    const struct raw_header *headers;
+    size_t n = reply_read_headers(cfg, stored, arena, &headers);
+    struct json_node *text = NULL, *binary = NULL;
+    for (size_t i = 0; i < n; i++) {
+        struct span value = headers[i].value;
+        struct json_node **to = is_text(value) ? &text : &binary;
+        if (*to == NULL)
+            *to = json_new_object(b);
+        json_set(b, *to, headers[i].name,
+                 json_new_text(b, to == &text ? value : to_base64(value, arena)));
+    }
+    if (text != NULL)
+        json_put_node(b, o, "headers", text);
+    if (binary != NULL)
+        json_put_node(b, o, "headers_base64", binary);
+}
+
 static bool has_failure(struct span type)
 {
     return span_eq_text(type, "run.failed") || span_eq_text(type, "run.cancelled") ||
@@ -72,6 +111,7 @@ static struct span duplicate_body(const struct json_value *submission,
     put_if_present(b, o, "latest_run_id", json_get(first, "run_id"));
     if (failure != NULL)
         json_put_text(b, o, "reason", reason_of(failure));
+    put_calls(first, b, o);
     if (omitted_bytes == 0) {
         put_if_present(b, o, "output", json_get(first, "output"));
         put_if_present(b, o, "failure", failure);
@@ -115,21 +155,31 @@ void event_add_details(const struct config *cfg, struct span details, struct spa
     const struct json_value *answered = parse(answer, arena);
     const struct json_value *first = json_get(answered, "first");
     add_outcome(first, arena, event);
-    if (!event->extensions || (span_is_null(details) && span_is_null(answer)))
+    if (span_is_null(details) && span_is_null(answer))
         return;
     const struct json_value *facts = parse(details, arena);
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
+    if (!brief)
+        put_calls(answered, b, o);
+    if (!event->extensions) {
+        event->details = json_build(b, o);
+        return;
+    }
     for (size_t i = 0; i < COUNT_OF(copied); i++)
         put_if_present(b, o, copied[i], json_get(facts, copied[i]));
     if (!brief)
         put_labels(cfg, json_get(facts, "labels"), b, o);
     if (has_failure(event->type))
         json_put_text(b, o, "reason", reason_of(json_get(parse(event->body, arena), "failure")));
+    struct span headers = json_text(json_get(answered, "reply_headers"));
+    if (!brief && span_starts_with(event->type, SPAN_LIT("operation."))) {
+        struct span of_sender = json_text(json_get(json_get(answered, "sender"), "reply_headers"));
+        put_headers(cfg, span_is_null(headers) ? of_sender : headers, b, o, arena);
+    }
     event->details = json_build(b, o);
 
     /* A requester takes the first event with its headers, and the end of an open run has them. */
-    struct span headers = json_text(json_get(answered, "reply_headers"));
     if (!span_eq(headers, json_text(json_get(first, "reply_headers"))))
         event->n_reply_headers = reply_read_headers(cfg, headers, arena, &event->reply_headers);
 }

@@ -6,8 +6,8 @@
 #include "schemas/messages/result.h"
 
 /* `details` and `answer` are the decrypted JSON of event_details.sql, or null. `brief` leaves out
- * the labels, for an event that Kafka has refused. The additions live in the arena. Does nothing
- * without the option. */
+ * the labels, calls and header fields, for an event that Kafka has refused. The additions live in
+ * the arena. Without the option, it adds only a duplicate's outcome and a failure's calls. */
 void event_add_details(const struct config *cfg, struct span details, struct span answer,
                        bool brief, struct arena *arena, struct result_event *event);
 

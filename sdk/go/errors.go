@@ -163,6 +163,18 @@ type TaskError struct {
 	TaskID  string
 	Status  string // "failed", "cancelled" or "rejected"
 	Failure Failure
+	// Calls is nil if the task's calls are not known, as in a test runner. With CallsTruncated, there are more.
+	Calls          []CallOutcome
+	CallsTruncated bool
+}
+
+// CallOutcome is a call of a task that has failed or was cancelled.
+type CallOutcome struct {
+	OperationID string `json:"operation_id"`
+	StepID      string `json:"step_id"`
+	ToolName    string `json:"tool_name"`
+	ChildTaskID string `json:"child_task_id"`
+	Outcome     string `json:"outcome"` // "succeeded", "in_doubt", "refused", "not_sent" or "undone"
 }
 
 func (e *TaskError) Error() string {

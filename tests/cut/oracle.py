@@ -102,7 +102,7 @@ async def judge(case):
     facts = collections.Counter(EVENT_OF[row["kind"]] for row in history if row["kind"] in EVENT_OF)
     facts["operation.succeeded"] = sum(o["status"] == "succeeded" for o in operations)
     for kind in set(told) | set(facts):
-        if kind != "operation.unknown" and told[kind] != facts[kind]:
+        if kind not in ("operation.unknown", "operation.needs_decision") and told[kind] != facts[kind]:
             wrong.append(f"{told[kind]} events {kind} for {facts[kind]} facts")
     for o in doubted:
         if not any(e["type"] == "operation.unknown" and e["operation"]["operation_id"] == o["operation_id"]

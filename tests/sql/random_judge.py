@@ -150,7 +150,7 @@ class Judge:
         last, ends = {}, {}
         for event in events:
             if event.type.startswith("operation."):
-                if event.type != "operation.unknown":
+                if event.type not in ("operation.unknown", "operation.needs_decision"):
                     end = event.body["operation"]["operation_id"], event.type.replace("failed", "failed_final")[10:]
                     ends[end] = ends.get(end, 0) + 1
             elif event.run_id and event.type != "submission.duplicate":

@@ -105,6 +105,7 @@ static const struct {
     {"operation.succeeded", OPERATION},
     {"operation.failed", OPERATION},
     {"operation.unknown", OPERATION},
+    {"operation.needs_decision", OPERATION},
     {"operation.cancelled", OPERATION},
     {"operation.contradiction", OPERATION},
     {"operation.corrected", OPERATION},

@@ -212,10 +212,12 @@ func notFound(err error) error {
 func (a *api) ending(ctx context.Context, runID, status string) (*Event, error) {
 	var task struct {
 		Runs []struct {
-			RunID   string `json:"run_id"`
-			Output  json.RawMessage
-			Intact  bool `json:"output_intact"`
-			Failure holdfast.Failure
+			RunID     string `json:"run_id"`
+			Output    json.RawMessage
+			Intact    bool `json:"output_intact"`
+			Failure   holdfast.Failure
+			Calls     []holdfast.CallOutcome
+			Truncated bool `json:"calls_truncated"`
 		}
 	}
 	var session struct{ Role string }
@@ -234,7 +236,7 @@ func (a *api) ending(ctx context.Context, runID, status string) (*Event, error) 
 				return nil, nil
 			}
 		}
-		return &Event{Type: "run." + status, RunID: runID, Output: run.Output, Failure: run.Failure}, nil
+		return &Event{Type: "run." + status, RunID: runID, Output: run.Output, Failure: run.Failure, Calls: run.Calls, CallsTruncated: run.Truncated}, nil
 	}
 	return nil, nil
 }

@@ -19,17 +19,18 @@ import (
 
 // Common values of [Event.Type]. Types that do not start with "run.", "operation." or "submission." were emitted by a task.
 const (
-	RunStarted          = "run.started"
-	RunSucceeded        = "run.succeeded"
-	RunContinued        = "run.continued"
-	RunFailed           = "run.failed"
-	RunCancelled        = "run.cancelled"
-	OperationSucceeded  = "operation.succeeded"
-	OperationFailed     = "operation.failed"
-	OperationUnknown    = "operation.unknown"
-	SubmissionDuplicate = "submission.duplicate"
-	SubmissionRejected  = "submission.rejected"
-	RolledBack          = "submission.rolled_back"
+	RunStarted             = "run.started"
+	RunSucceeded           = "run.succeeded"
+	RunContinued           = "run.continued"
+	RunFailed              = "run.failed"
+	RunCancelled           = "run.cancelled"
+	OperationSucceeded     = "operation.succeeded"
+	OperationFailed        = "operation.failed"
+	OperationUnknown       = "operation.unknown"
+	OperationNeedsDecision = "operation.needs_decision"
+	SubmissionDuplicate    = "submission.duplicate"
+	SubmissionRejected     = "submission.rejected"
+	RolledBack             = "submission.rolled_back"
 )
 
 // Event is a record of the results topic. Its type determines which body is set.
@@ -47,6 +48,9 @@ type Event struct {
 	Operation  json.RawMessage  `json:"operation"`
 	Submission json.RawMessage  `json:"submission"`
 	Rollback   json.RawMessage  `json:"rollback"`
+	// Calls are those of a run that has failed or was cancelled. With CallsTruncated, there are more.
+	Calls          []holdfast.CallOutcome `json:"calls"`
+	CallsTruncated bool                   `json:"calls_truncated"`
 	// ContinuedAs is the run that follows one that ended with ContinueAsNew.
 	ContinuedAs string `json:"continued_as"`
 	// Omitted replaces a body that was too large for Kafka. "holdfast show" has it. [Event.Body] then returns an error,

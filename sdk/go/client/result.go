@@ -70,13 +70,17 @@ func result[Out any](ctx context.Context, c *Client, w *wait) (output Out, err e
 			event = stored
 		}
 	}
+	failed := &holdfast.TaskError{
+		TaskID: w.taskID, Status: status, Failure: event.Failure, Calls: event.Calls, CallsTruncated: event.CallsTruncated,
+	}
 	switch {
 	case event.Type != RunSucceeded && event.Omitted != nil:
-		return output, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: holdfast.Failure{Raw: event.Omitted}}
+		failed.Failure = holdfast.Failure{Raw: event.Omitted}
+		return output, failed
 	case event.Type == SubmissionRejected && event.Failure.Reason == "missing":
-		return output, fmt.Errorf("%w: %w", ErrTaskNotFound, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: event.Failure})
+		return output, fmt.Errorf("%w: %w", ErrTaskNotFound, failed)
 	case event.Type != RunSucceeded:
-		return output, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: event.Failure}
+		return output, failed
 	case event.Omitted != nil:
 		return output, fmt.Errorf("%w: task %q succeeded, but its output is too large for Kafka, and %w; read it with holdfast show", ErrResultGone, w.taskID, problem)
 	}

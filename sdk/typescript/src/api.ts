@@ -305,6 +305,7 @@ export class Api {
     const name = status === "succeeded" ? "output" : "failure";
     const payload = stringify(stored[name] ?? null);
     if (!stored.output_intact && WITHHELD.some((mark) => payload.includes(mark))) return undefined;
-    return { type: `run.${status}`, run_id: runId, [name]: stored[name] ?? null } as unknown as ResultEvent;
+    const { calls, calls_truncated } = stored;
+    return { type: `run.${status}`, run_id: runId, [name]: stored[name] ?? null, calls, calls_truncated } as unknown as ResultEvent;
   }
 }

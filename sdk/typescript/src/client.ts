@@ -485,8 +485,10 @@ export class Client {
         problem = `the API request failed (${String(error)})`;
       }
     }
-    if (status !== "succeeded")
-      throw new TaskFailed(taskId, status, event.omitted ?? (event as { failure?: unknown }).failure);
+    if (status !== "succeeded") {
+      const ending = event as Extract<ResultEvent, { type: "run.failed" | "run.cancelled" }>;
+      throw new TaskFailed(taskId, status, ending.omitted ?? ending.failure, ending.calls, ending.calls_truncated);
+    }
     if (!event.omitted) return revive((event as { output: unknown }).output) as Out;
     throw new ResultGone(
       `the task succeeded, but its output is too large for Kafka, and ${problem}; read it with: ${event.omitted.fetch}`,

@@ -91,12 +91,25 @@ export class SignalTimeout extends ActionFailed {
   readonly reason = "signal_timeout";
 }
 
+/** A call of a task that has failed or was cancelled. */
+export interface CallOutcome {
+  operation_id: string;
+  step_id: string;
+  tool_name: string;
+  child_task_id?: string;
+  outcome: "succeeded" | "in_doubt" | "refused" | "not_sent" | "undone";
+}
+
 /** Thrown to a client. */
 export class TaskFailed extends HoldfastError {
   constructor(
     readonly taskId: string,
     readonly status: "failed" | "cancelled" | "rejected",
     readonly failure: unknown,
+    /** Undefined if they are not known, as in a test runner. */
+    readonly calls?: CallOutcome[],
+    /** Whether the task has more calls than those. */
+    readonly callsTruncated = false,
   ) {
     super(`task "${taskId}" ${status}: ${summary(failure)}`);
   }

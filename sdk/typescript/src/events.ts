@@ -1,7 +1,7 @@
 // Events on the results topic. Field names are those of the record; see docs/reference/messages.md.
 import { parse } from "./values/json.js";
 import { ResultGone } from "./api.js";
-import { HoldfastError } from "./errors.js";
+import { type CallOutcome, HoldfastError } from "./errors.js";
 import { library } from "./kafka/connection.js";
 
 interface Envelope {
@@ -33,10 +33,10 @@ export type ResultEvent = Envelope &
     | { type: "submission.duplicate"; submission?: { request_id?: string; first_outcome: string; joined?: true } }
     | { type: "run.succeeded"; output: unknown }
     | { type: "run.continued"; continued_as: string }
-    | { type: "run.failed" | "run.cancelled"; failure: unknown }
+    | { type: "run.failed" | "run.cancelled"; failure: unknown; calls?: CallOutcome[]; calls_truncated?: true }
     | { type: "submission.rejected"; failure: { reason: string; detail?: string; request_id?: string } }
     | {
-        type: `operation.${"succeeded" | "failed" | "unknown" | "cancelled" | "contradiction" | "corrected"}`;
+        type: `operation.${"succeeded" | "failed" | "unknown" | "needs_decision" | "cancelled" | "contradiction" | "corrected"}`;
         operation: OperationState;
       }
     | { type: "operation.approval_requested" | "operation.approved"; operation: OperationState }

@@ -1,6 +1,7 @@
 export { ApiError, ResultGone, TaskNotFound } from "./api.js";
 export type { Approval, ApprovalFilter, RunFilter, RunInfo, RunStatus, Schedule, ScheduleOptions } from "./api.js";
 export { App } from "./app.js";
+export type { CallOutcome } from "./errors.js";
 export type { FailedRun, Operation, Schema, Task, TaskOptions, Tool, ToolOptions, UndoneCall } from "./app.js";
 export type { BatchFunction, BatchResults } from "./run/batch.js";
 export { Client } from "./client.js";

@@ -37,6 +37,9 @@ mask = /secret
 kind = exec
 command = sh -c cat
 timeout_ms = 25000
+[tool.lose]
+kind = exec
+command = exit 1
 [results]
 include = {include}
 """

@@ -87,6 +87,7 @@ def test_without_the_option_only_a_duplicate_has_more(new_site, tmp_path):
         for event in client.events:
             assert not ADDED & set(event)
             assert not {ID, "ce_tenant", "ce_handler"} & set(event.headers)
+        assert client.wait("failed", "run.failed")["calls"] == []
         duplicate = client.wait("failed", "submission.duplicate")["submission"]
         assert (duplicate["status"], duplicate["output"]) == ("succeeded", "second")
         assert site.db.one("SELECT count(*) FROM @schema@.run_data WHERE reply - 'submission' <> '{}'") == 0
@@ -137,6 +138,47 @@ def test_only_answers_return_the_headers(client):
         ("parent", "run.succeeded", "parent"),
         ("plain", "run.succeeded", "plain"),
     ]
+
+
+def test_an_operation_event_describes_its_run(client):
+    events = client.of("parent", "operation.succeeded")
+    assert [(e["handler"], e["headers"]) for e in events] == [("job", {ID: "parent"})] * 2
+
+
+def test_a_call_that_needs_an_operator_is_answered_until_it_is_resolved(client):
+    lose = {"decision": "plan", "intents": [{"id": "sms", "tool": "lose", "request": {}}]}
+    both = {"decision": "plan", "intents": [{"id": "c", "handler": "job", "input": {"do": lose}}]}
+    client.submit("doubt", lose, [(ID, b"\xff")], labels={"customer": "acme"})
+    client.submit("above", both, tag(b"above"))
+    event = client.wait("doubt", "operation.needs_decision")
+    assert (event["labels"], event["headers_base64"]) == ({"customer": "acme"}, {ID: "/w=="})
+    client.send("doubt", type="cancel")
+    calls = client.wait("doubt", "run.cancelled")["calls"]
+    operation = event["operation"]
+    assert [(call["operation_id"], call["outcome"]) for call in calls] == [(operation["operation_id"], "in_doubt")]
+    client.submit("doubt", lose)
+    assert client.wait("doubt", "submission.duplicate")["submission"]["calls"] == calls
+
+    words = (
+        "--succeeded",
+        "--result",
+        "null",
+        "--revision",
+        str(operation["revision"]),
+        "--reason",
+        "test",
+        "--evidence",
+        "seen",
+    )
+    client.site.cli("op", "resolve", operation["operation_id"], *words)
+    client.wait("doubt", "operation.succeeded")
+    answers = [e["type"] for e in client.of("doubt") if ID in e.headers]
+    assert answers == ["operation.needs_decision", "run.cancelled", "operation.succeeded"]
+    for event in client.of("doubt"):
+        assert result_problems(event, {k: v.decode() for k, v in event.headers.items() if k != ID}) == []
+
+    child = f"child:{client.wait('above', 'run.started')['run_id']}:c:1"
+    assert client.wait(child, "operation.needs_decision").headers[ID] == b"above"
 
 
 def test_headers_return_unchanged(client):

@@ -25,7 +25,7 @@ for await (const event of client.events({ taskId: task.taskId })) {
 }
 await assert.rejects(task.result({ timeout: 10 }), { name: "TimeoutError" });
 await client.cancel(task.taskId, "changed my mind");
-await assert.rejects(result(task), { status: "cancelled" });
+await assert.rejects(result(task), ({ status, calls }) => status === "cancelled" && calls[0].outcome === "succeeded");
 const retried = await client.retry(task.taskId, { allowAfterHook: true });
 await client.signal(task.taskId, "go");
 assert.equal((await result(retried)).at(-1), "hi");

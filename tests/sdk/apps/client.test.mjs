@@ -256,7 +256,7 @@ test("up: status, lists and earlier results", async (t) => {
   assert.deepEqual(new Set(outputs), new Set([2]));
   const later = await client.submit("count_words", { text: "" }, { notBefore: new Date(Date.now() + 3_600_000) });
   await assert.rejects(apiOnly.task(later.taskId).result({ timeout: 10 }), { name: "TimeoutError" });
-  const cancelled = assert.rejects(result(apiOnly.task(later.taskId)), { status: "cancelled" });
+  const cancelled = assert.rejects(result(apiOnly.task(later.taskId)), { status: "cancelled", calls: [] });
   await client.cancel(later.taskId);
   await cancelled;
 });

@@ -62,7 +62,17 @@ def test_a_refused_signal_does_not_end_the_wait_for_a_queued_task(cluster):
     cluster.client.cancel("queued")
     with pytest.raises(holdfast.TaskFailed) as ended:
         task.result(PATIENCE)
-    assert ended.value.status == "cancelled"
+    assert (ended.value.status, ended.value.calls, ended.value.calls_truncated) == ("cancelled", [], False)
+
+
+def test_the_error_lists_a_call_in_doubt(cluster):
+    task = cluster.client.submit("escalate", task_id="abandoned")
+    with contextlib.closing(cluster.client.events(task_id="abandoned")) as stream:
+        next(event for event in stream if event.type == "operation.needs_decision")
+    cluster.client.cancel("abandoned")
+    with pytest.raises(holdfast.TaskFailed) as ended:
+        task.result(PATIENCE)
+    assert [call["outcome"] for call in ended.value.calls] == ["in_doubt"]
 
 
 def test_a_refused_retry_ends_the_wait(cluster):

@@ -494,7 +494,8 @@ def test_a_doubt_that_lasts_is_escalated_once(db):
     assert db.sweep().escalated == 0
     assert evidence(db, ids[0])[-1] == "escalated" and evidence(db, plain) == ["claimed", "unknown"]
     assert [e.why for e in db.sql("SELECT body -> 'operation' -> 'detail' ->> 'why' AS why FROM @schema@.outbox_events "
-                                  "WHERE body -> 'operation' ->> 'operation_id' = %s ORDER BY seq", ids[0])] == ["unanswered", "escalated"]
+                                  "WHERE body -> 'operation' ->> 'operation_id' = %s AND type = 'operation.unknown' "
+                                  "ORDER BY seq", ids[0])] == ["unanswered", "escalated"]
     shown = {r.operation_id: r.escalated_at is not None for r in db.sql("SELECT * FROM @schema@.unknown_operations")}
     assert shown == {ids[0]: True, ids[2]: True, plain: False}
     # Whatever may still settle it goes on.

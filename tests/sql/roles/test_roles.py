@@ -72,6 +72,7 @@ WORKER |= {"replay_before_cancel"}
 OPERATOR |= {"replay_before_cancel"}
 WORKER |= {"build_report", "give_back_run", "give_back_call", "admin_open_runs", "admin_histories"}
 OPERATOR |= {"admin_open_runs", "admin_histories"}
+TABLES += ["watched_calls"]
 TABLES += ["pod_builds", "build_waits", "failing_work", "failing_handlers", "failing_probes"]
 WORKER |= {"signal_or_start", "store_events", "expire_events", "admin_events"}
 OPERATOR |= {"signal_or_start", "store_events", "admin_events"}

@@ -252,6 +252,9 @@ BEGIN
                || jsonb_strip_nulls(jsonb_build_object('executing', v_busy -> d.run_id::text))
                || coalesce((SELECT jsonb_build_object('standing', s.effects)
                               FROM @schema@.standing_effects(d.run_id) AS s(effects) WHERE s.effects IS NOT NULL), '{}')
+               || coalesce((SELECT @schema@.ending_calls(r.run_id) FROM @schema@.agent_runs r
+                            WHERE r.run_id = d.run_id AND r.status IN ('failed', 'cancelled')
+                              AND r.run_id = @schema@.last_of_chain(r.first_run_id)), '{}')
                || coalesce((SELECT @schema@.left_over(r.run_id, r.first_run_id) FROM @schema@.agent_runs r
                             WHERE r.run_id = d.run_id AND r.prev_run_id IS NOT NULL AND r.status NOT IN ('pending', 'running')
                               AND r.run_id = @schema@.last_of_chain(r.first_run_id)), '{}')), '{}')

@@ -37,7 +37,8 @@ BEGIN
                              ELSE jsonb_build_object('failure', d.failure) END
                  FROM @schema@.run_data d WHERE d.run_id = r.run_id)
                 || jsonb_strip_nulls(jsonb_build_object('merged_into', h.merged_into))
-                || CASE WHEN r.prev_run_id IS NULL THEN '{}' ELSE @schema@.left_over(r.run_id, r.first_run_id) END;
+                || CASE WHEN r.prev_run_id IS NULL THEN '{}' ELSE @schema@.left_over(r.run_id, r.first_run_id) END
+                || CASE WHEN r.status = 'succeeded' THEN '{}' ELSE @schema@.ending_calls(r.run_id) END;
         details := @schema@.run_details(r.run_id);
         RETURN NEXT;
         v_bytes := v_bytes + coalesce(pg_column_size(body), 0);

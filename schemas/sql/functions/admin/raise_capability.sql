@@ -84,6 +84,7 @@ BEGIN
            revision = o.revision + 1, updated_at = t
       FROM unnest(p_operation_ids, p_capability, p_declaration, v_outcomes) AS i(operation_id, capability, declaration, outcome)
      WHERE o.operation_id = i.operation_id AND i.outcome = 'apply';
+    PERFORM @schema@.watch_calls(t, p_operation_ids);
 
     RETURN QUERY
     SELECT i.ord::integer, CASE i.outcome WHEN 'apply' THEN 'ok' ELSE i.outcome END, o.status, o.revision, o.capability,

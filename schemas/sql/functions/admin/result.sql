@@ -23,7 +23,8 @@ BEGIN
                    'continued_as', r.continued_as,
                    'output', CASE WHEN v_values THEN d.output END,
                    'failure', CASE WHEN v_values AND r.status NOT IN ('running', 'succeeded') THEN d.failure END,
-                   'waiting', CASE WHEN r.status IN ('pending', 'running') THEN @schema@.explain_run(r.run_id) END)))
+                   'waiting', CASE WHEN r.status IN ('pending', 'running') THEN @schema@.explain_run(r.run_id) END)
+               || CASE WHEN r.status IN ('failed', 'cancelled') THEN @schema@.ending_calls(r.run_id) ELSE '{}' END))
       INTO document
       FROM @schema@.agent_runs r
       LEFT JOIN LATERAL (SELECT x.output, x.failure FROM @schema@.run_data x WHERE x.run_id = r.run_id OFFSET 0) d

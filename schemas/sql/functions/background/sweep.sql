@@ -123,6 +123,7 @@ BEGIN
 
     SELECT x.expired, x.doubtful INTO v_claims, v_doubtful FROM @iface@.expire_claims(p_limit, p_careful) x;
     v_escalated := @schema@.escalate(p_limit, p_careful);
+    PERFORM @schema@.sweep_watched_calls(clock_timestamp(), p_limit, p_careful);
     v_refused := @schema@.sweep_approvals(p_limit, p_careful);
     PERFORM @schema@.sweep_budgets(t, (p_limit + 4) / 5); -- second, so no account is held while waiting for one
     DELETE FROM @schema@.claims o WHERE o.token = ANY (ARRAY(
@@ -194,6 +195,7 @@ BEGIN
         (SELECT true FROM @schema@.tool_operations o WHERE o.status = 'unknown' AND o.escalate_at <= t ORDER BY o.escalate_at LIMIT 1),
         (SELECT true FROM @schema@.tool_operations o
          WHERE o.status = 'failed_final' AND o.detached AND o.compensates IS NOT NULL AND o.escalated_at IS NULL LIMIT 1),
+        (SELECT true FROM @schema@.watched_calls w WHERE w.check_at <= t ORDER BY w.check_at LIMIT 1),
         (SELECT true FROM @schema@.keyed_events e WHERE e.expires_at <= t ORDER BY e.expires_at LIMIT 1),
         (SELECT true FROM @schema@.intake_topics k WHERE k.read_until < t - @schema@.intake_grace() AND k.routes <> '{}' LIMIT 1),
         (SELECT true FROM @schema@.failing_work f WHERE f.check_at <= t ORDER BY f.check_at LIMIT 1),

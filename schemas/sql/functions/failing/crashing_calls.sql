@@ -1,11 +1,5 @@
 -- A call that keeps ending its worker waits for another build or an operator, as a run does. Internal.
 
-CREATE OR REPLACE FUNCTION @schema@.keeps_crashing(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (o.status = 'unknown' AND o.not_before IS NULL AND o.crashes >= @schema@.crash_limit()) IS TRUE;
-END $$;
-
 -- note_call_crash: an attempt of the locked call was lost with its worker. It counts if the call would be sent again without limit.
 CREATE OR REPLACE FUNCTION @schema@.note_call_crash(t timestamptz, p_operation_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$

@@ -199,6 +199,7 @@ BEGIN
     IF v_new IS NOT NULL THEN
         PERFORM @schema@.emit_operations(t, v_new, array_fill('operation.unknown'::text, ARRAY[cardinality(v_new)]),
                                          array_fill('{"why": "lost_history"}'::jsonb, ARRAY[cardinality(v_new)]));
+        PERFORM @schema@.watch_calls(t, v_new);
     END IF;
     RETURN QUERY SELECT i.ord::integer, i.outcome, i.run_id
                    FROM unnest(v_outcomes, v_runs) WITH ORDINALITY AS i(outcome, run_id, ord) ORDER BY i.ord;

@@ -37,6 +37,7 @@ BEGIN
     SELECT p_t, d.operation_id, d.attempts, l.epoch, 'lost_history', '{}'
       FROM doubt d LEFT JOIN @schema@.worker_leases l ON l.run_id = d.run_id
      ORDER BY d.operation_id;
+    PERFORM @schema@.watch_calls(p_t, p_operation_ids);
     -- A timeout would report a call that may have been approved and sent as failed.
     UPDATE @schema@.pending_approvals p SET expires_at = NULL WHERE p.operation_id = ANY (p_operation_ids);
     IF v_told IS NOT NULL THEN

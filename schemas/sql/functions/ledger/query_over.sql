@@ -14,5 +14,6 @@ BEGIN
                 ELSE o.not_before END
       FROM unnest(p_operation_ids, p_retry_ms, p_at_work) AS i(operation_id, retry_ms, at_work)
      WHERE o.operation_id = i.operation_id;
+    PERFORM @schema@.watch_calls(t, p_operation_ids);
 END
 $$;

@@ -3,12 +3,6 @@
 -- Such a call has the status unknown, so retries, rollbacks and keys treat it as unsettled. Only what operators see and the
 -- pace of its polls depend on whether it is running.
 
--- call_is_running: the service has accepted the call within job_timeout_ms, and fewer than five polls in a row have failed.
--- The view sent_operations repeats this, because its readers may not execute functions.
-CREATE OR REPLACE FUNCTION @schema@.call_is_running(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE sql STABLE
-RETURN (o.status = 'unknown' AND o.attempts > o.attempts_not_sent AND o.running_until > now() AND o.failed_polls < 5) IS TRUE;
-
 -- poll_report: what an attempt or a status query that settled nothing says about the call. NULL for a 409 or 429, which
 -- show neither that the service has accepted the call nor that it has lost it.
 CREATE OR REPLACE FUNCTION @schema@.poll_report(p_taken boolean, p_evidence jsonb) RETURNS text

@@ -63,5 +63,6 @@ BEGIN
     PERFORM @schema@.emit_operations(t, array_agg(o.operation_id ORDER BY o.operation_id),
                 array_agg('operation.unknown'::text), array_agg('{"why": "escalated"}'::jsonb))
        FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_ids) AND o.status = 'unknown';
+    PERFORM @schema@.watch_calls(t, p_ids);
 END
 $$;

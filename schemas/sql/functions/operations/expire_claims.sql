@@ -81,6 +81,7 @@ BEGIN
                                          array_fill('{"why": "expired"}'::jsonb, ARRAY[cardinality(v_told)]));
     END IF;
     PERFORM @schema@.fail_called_off(t, p_ids);
+    PERFORM @schema@.watch_calls(t, p_ids);
     RETURN v_tools;
 END
 $$;

@@ -140,6 +140,7 @@ BEGIN
      WHERE i.outcome <> 'recorded'
      ORDER BY i.ord;
     PERFORM @schema@.fail_called_off(t, p_operation_ids);
+    PERFORM @schema@.watch_calls(t, p_operation_ids);
     PERFORM @schema@.refuse_operations(t, p_verb, p_operation_ids, p_owners, v_outcomes);
 
     RETURN QUERY

@@ -58,6 +58,7 @@ BEGIN
            not_before = @schema@.due_again(x.capability, x.declaration, x.first_sent_at, x.retention_ms, t, @schema@.back_off_ms(x.attempts))
      WHERE x.operation_id = o.operation_id RETURNING x.claimed_attempt - x.attempts_not_sent = 1 INTO v_first;
     PERFORM @schema@.note_polls(t, ARRAY[o.operation_id], '{refused}');
+    PERFORM @schema@.watch_calls(t, ARRAY[o.operation_id]);
     IF v_first THEN
         PERFORM @schema@.emit_operations(t, ARRAY[o.operation_id], '{operation.unknown}', ARRAY['{"why": "lost_history"}'::jsonb]);
     END IF;

@@ -53,12 +53,51 @@ BEGIN
         'request_id', v_request, 'labels', x.labels, 'parent', v_parent));
 END $$;
 
--- event_details: run_details() for the end of a run, {record_type} for a rejection, and otherwise NULL.
+-- sender_run: the run that has the reply of a run's sender. For a child, that is the outermost task that waits for it.
+CREATE OR REPLACE FUNCTION @schema@.sender_run(p_run_id uuid) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_parent uuid := p_run_id;
+BEGIN
+    WHILE v_parent IS NOT NULL LOOP
+        p_run_id := v_parent;
+        v_parent := (SELECT starter.run_id FROM @schema@.agent_runs run,
+                         unnest(ARRAY[run.first_run_id, @schema@.last_link(run.first_run_id)]) AS link(chain),
+                         @schema@.parent_operations(link.chain) starter
+                     WHERE run.run_id = p_run_id AND run.plain IS NOT TRUE ORDER BY starter.created_at DESC LIMIT 1);
+    END LOOP;
+    RETURN p_run_id;
+END $$;
+
+-- operation_answer: the returned headers for an event about an operation, or NULL. A requester takes the first event
+-- with its headers for the answer. They are therefore reply_headers only once the call has needed an operator, or the
+-- sender's run has ended, and under "sender" before that.
+CREATE OR REPLACE FUNCTION @schema@.operation_answer(p_run_id uuid, p_operation_id text, p_at timestamptz) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_sender uuid := @schema@.sender_run(p_run_id);
+BEGIN
+    RETURN (SELECT CASE WHEN (run.status NOT IN ('pending', 'running') AND run.continued_as IS NULL
+                              AND run.updated_at < p_at)
+                             OR (SELECT op.reported_at <= p_at FROM @schema@.tool_operations op
+                                 WHERE op.operation_id = p_operation_id)
+                        THEN returned.headers ELSE jsonb_build_object('sender', returned.headers) END
+            FROM @schema@.run_data stored, @schema@.agent_runs run,
+                 jsonb_build_object('reply_headers', stored.reply -> 'headers') AS returned(headers)
+            WHERE stored.run_id = v_sender AND run.run_id = v_sender AND stored.reply ? 'headers');
+END $$;
+
+-- event_details: run_details() for the end of a run, {handler, labels} for an operation, {record_type} for a rejection,
+-- and otherwise NULL.
 CREATE OR REPLACE FUNCTION @schema@.event_details(p_type text, p_run_id uuid, p_body jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF p_type IN ('run.succeeded', 'run.failed', 'run.cancelled', 'run.continued') THEN
         RETURN @schema@.run_details(p_run_id);
+    ELSIF p_type ^@ 'operation.' THEN
+        RETURN (SELECT jsonb_strip_nulls(jsonb_build_object('handler', run.handler, 'labels', stored.labels))
+                FROM @schema@.agent_runs run, @schema@.run_data stored
+                WHERE run.run_id = p_run_id AND stored.run_id = p_run_id);
     ELSIF p_type = 'submission.rejected' THEN
         RETURN jsonb_build_object('record_type', coalesce(p_body #>> '{$reply,record_type}',
             CASE WHEN @schema@.partition_of(p_body #>> '{failure,source}') IS NULL THEN 'submit' ELSE 'unknown' END));
@@ -67,19 +106,31 @@ BEGIN
 END $$;
 
 -- event_answer: the additions that may be encrypted, or NULL. reply_headers are those of the record that the event
--- answers, and a duplicate has the outcome of the earlier record as first.
-CREATE OR REPLACE FUNCTION @schema@.event_answer(p_type text, p_tenant text, p_run_id uuid, p_body jsonb) RETURNS jsonb
+-- answers, and a duplicate has the outcome of the earlier record as first. A failure or cancellation, also as first,
+-- has ending_calls(). p_details: results.include is set.
+CREATE OR REPLACE FUNCTION @schema@.event_answer(p_type text, p_tenant text, p_run_id uuid, p_body jsonb,
+    p_at timestamptz, p_details boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_first jsonb;
+    v_first  jsonb;
+    v_answer jsonb;
 BEGIN
     IF p_type IN ('run.succeeded', 'run.failed', 'run.cancelled') THEN
-        RETURN (SELECT jsonb_build_object('reply_headers', d.reply -> 'headers') FROM @schema@.run_data d
-                WHERE d.run_id = p_run_id AND d.reply ? 'headers');
+        v_answer := (SELECT jsonb_build_object('reply_headers', d.reply -> 'headers') FROM @schema@.run_data d
+                     WHERE p_details AND d.run_id = p_run_id AND d.reply ? 'headers');
+        IF p_type = 'run.succeeded' THEN
+            RETURN v_answer;
+        END IF;
+        RETURN coalesce(v_answer, '{}') || @schema@.ending_calls(p_run_id);
+    ELSIF p_type ^@ 'operation.' THEN
+        RETURN @schema@.operation_answer(p_run_id, p_body #>> '{operation,operation_id}', p_at);
     ELSIF p_type NOT IN ('submission.duplicate', 'submission.rejected') THEN
         RETURN NULL;
     ELSIF p_body #>> '{submission,first_outcome}' IN ('created', 'duplicate') THEN
         v_first := @schema@.task_outcome(p_run_id);
+        IF v_first ->> 'status' IN ('failed', 'cancelled') THEN
+            v_first := v_first || @schema@.ending_calls((v_first ->> 'run_id')::uuid);
+        END IF;
     ELSIF p_type = 'submission.duplicate' THEN
         v_first := jsonb_build_object('status', 'rejected', 'failure',
             jsonb_build_object('reason', p_body #> '{submission,first_outcome}')

@@ -10,7 +10,8 @@
 -- p_names_only: without bodies, for who only wants to know which events there are: of them there may be gigabytes.
 -- Otherwise a shard's rows end once their bodies reach 16 MiB.
 -- p_skip: the sequences of rows that the caller has published, and will delete later.
--- p_details: also the columns details and answer, which a duplicate always has; see event_details.sql.
+-- p_details: also the columns details and answer. A duplicate, failure or cancellation always has an answer; see
+-- event_details.sql.
 --
 -- Answer per shard, in the order asked: rows with outcome ok; none: nothing to publish; or a single row gate_closed or
 -- not_holder. item is the shard's ordinal in the call. Who is not the holder hears that, also while the gate is closed: it
@@ -93,8 +94,8 @@ BEGIN
                 WHEN q.type IN ('operation.succeeded', 'operation.failed') AND q.body #>> '{operation,tool_name}' = 'holdfast.task'
                 THEN @schema@.child_facts(q.body #>> '{operation,operation_id}') END::text,
            CASE WHEN p_details THEN @schema@.event_details(q.type, q.run_id, q.body) END,
-           CASE WHEN p_details OR (q.type = 'submission.duplicate' AND NOT p_names_only)
-                THEN @schema@.event_answer(q.type, q.tenant_id, q.run_id, q.body) END,
+           CASE WHEN p_details OR (q.type IN ('submission.duplicate', 'run.failed', 'run.cancelled') AND NOT p_names_only)
+                THEN @schema@.event_answer(q.type, q.tenant_id, q.run_id, q.body, q.at, p_details) END,
            CASE WHEN q.type IN ('run.succeeded', 'run.failed', 'run.cancelled') AND NOT p_names_only
                 THEN (SELECT d.reply ->> 'submission' FROM @schema@.run_data d WHERE d.run_id = q.run_id) END
       FROM unnest(p_shards, p_afters, p_limits) WITH ORDINALITY i (shard, after, most, n),

@@ -46,6 +46,9 @@ BEGIN
     PERFORM @schema@.fail_called_off(p_t, array_agg(o.operation_id)) FROM @schema@.tool_operations o
     WHERE o.run_id = ANY (h.run_ids) AND o.capability = 'safe_to_repeat' AND o.status || '' = 'unknown'
     HAVING count(*) > 0;
+    PERFORM @schema@.watch_calls(p_t, array_agg(o.operation_id)) FROM @schema@.tool_operations o
+    WHERE o.run_id = ANY (h.run_ids) AND o.undo = 'remote_cancel' AND o.status || '' = 'unknown'
+    HAVING count(*) > 0;
     UPDATE @schema@.run_data d SET failure = u.detail
     FROM unnest(h.run_ids, h.details) AS u(run_id, detail) WHERE d.run_id = ANY (ARRAY[u.run_id]);
 

@@ -192,4 +192,5 @@ class Api:
         name = "output" if status == "succeeded" else "failure"
         if not stored.get("output_intact") and any(mark in json.dumps(stored[name]) for mark in _WITHHELD):
             return None
-        return {"type": f"run.{status}", "time": stored["updated_at"], "run_id": run_id, name: stored[name]}
+        body = {field: stored[field] for field in (name, "calls", "calls_truncated") if field in stored}
+        return {"type": f"run.{status}", "time": stored["updated_at"], "run_id": run_id} | body

@@ -158,7 +158,8 @@ class Submission[Out]:
             except ApiError as error:
                 problem = f"the API request failed ({error})"
         if not isinstance(event, events.RunSucceeded):
-            raise TaskFailed(self.task_id, event.type.partition(".")[2], event.raw.get("failure", event.omitted))
+            status, failure = event.type.partition(".")[2], event.raw.get("failure", event.omitted)
+            raise TaskFailed(self.task_id, status, failure, event.raw.get("calls"), "calls_truncated" in event.raw)
         if event.omitted:
             raise ResultGone(
                 f"the task succeeded, but its output is too large for Kafka, and {problem}; "

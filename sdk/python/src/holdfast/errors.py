@@ -107,13 +107,26 @@ class InvalidSignal(ActionFailed):
 
 
 class TaskFailed(HoldfastError):
-    """Raised to a client. `status` is "failed", "cancelled" or "rejected"."""
+    """Raised to a client. `status` is "failed", "cancelled" or "rejected".
 
-    def __init__(self, task_id: str, status: str, failure: Any) -> None:
+    `calls` lists the task's calls, each with an "outcome": "succeeded", "in_doubt", "refused", "not_sent" or "undone".
+    It is None if they are not known, as in a test runner. With `calls_truncated`, there are more.
+    """
+
+    def __init__(
+        self,
+        task_id: str,
+        status: str,
+        failure: Any,
+        calls: list[dict[str, str]] | None = None,
+        calls_truncated: bool = False,
+    ) -> None:
         super().__init__(f'task "{task_id}" {status}: {_summary(failure)}')
         self.task_id = task_id
         self.status = status
         self.failure = failure
+        self.calls = calls
+        self.calls_truncated = calls_truncated
 
 
 def _storable(text: str) -> str:

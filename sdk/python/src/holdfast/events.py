@@ -78,7 +78,7 @@ class RolledBack(Event):
 
 @dataclass(frozen=True, repr=False)
 class OperationChanged(Event):
-    """A tool call succeeded, failed, was cancelled, became unknown, needs approval or was approved; see `type`."""
+    """A tool call succeeded, failed, was cancelled, became unknown, needs a decision or approval, or was approved."""
 
     operation: Object = field(compare=False)
 

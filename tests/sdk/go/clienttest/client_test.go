@@ -124,7 +124,9 @@ func TestSignalsAndCancellation(t *testing.T) {
 	must(0, c.Signal(ctx, signalled.TaskID, "go", "yes"))
 	equal(t, must(signalled.Result(ctx)), "yes")
 	must(0, c.Cancel(ctx, cancelled.TaskID, "not needed"))
-	equal(t, failure(cancelled.Result(ctx)).Status, "cancelled")
+	ended := failure(cancelled.Result(ctx))
+	equal(t, ended.Status, "cancelled")
+	equal(t, ended.Calls != nil && len(ended.Calls) == 0, true)
 
 	id := rand.Text()
 	must(0, client.SignalOrStart(ctx, c, client.StartSignal{TaskID: id, Name: "go", Payload: "started"}, await, none{}))

@@ -140,10 +140,9 @@ class ClientTest {
     void cancellationsRejectionsAndRetriesAreReported() throws Exception {
         Submission<String> cancelled = ask("cancelled", "k", SubmitOptions.DEFAULT);
         CLIENT.cancel("cancelled", "not needed");
-        assertEquals(
-                "cancelled",
-                assertThrows(TaskFailedException.class, () -> cancelled.result(PATIENCE))
-                        .status());
+        var ended = assertThrows(TaskFailedException.class, () -> cancelled.result(PATIENCE));
+        assertEquals("cancelled", ended.status());
+        assertEquals("[]", ended.calls().toString());
         Submission<String> other =
                 CLIENT.submit(Shop.MEND, new Shop.Key("k"), SubmitOptions.DEFAULT.taskId("cancelled"));
         assertContains(

@@ -3,6 +3,7 @@ package holdfast.client;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.HoldfastException;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
@@ -205,6 +206,6 @@ final class Api {
                 .findFirst()
                 .map(run ->
                         Event.of(Json.object("type", "run." + status, "time", run.get("updated_at"), "run_id", runId)
-                                .set(field, run.get(field))));
+                                .setAll(run.<ObjectNode>deepCopy().retain(field, "calls", "calls_truncated"))));
     }
 }

@@ -121,7 +121,10 @@ public final class Submission<O> {
         }
         if (!status.equals("succeeded")) {
             throw new TaskFailedException(
-                    taskId, status, event.json().path(event.json().has("failure") ? "failure" : "omitted"));
+                    taskId,
+                    status,
+                    event.json().path(event.json().has("failure") ? "failure" : "omitted"),
+                    event.json());
         }
         if (event.json().hasNonNull("omitted")) {
             throw new ResultGoneException("the task succeeded, but its output is too large for Kafka, and " + problem

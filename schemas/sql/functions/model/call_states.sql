@@ -1,0 +1,39 @@
+-- Whether holdfast can still settle a call with an unknown outcome by itself.
+
+-- call_is_running: the service has accepted the call within job_timeout_ms, and fewer than five polls in a row have failed.
+-- The view sent_operations repeats this, because its readers may not execute functions.
+CREATE OR REPLACE FUNCTION @schema@.call_is_running(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE sql STABLE
+RETURN (o.status = 'unknown' AND o.attempts > o.attempts_not_sent AND o.running_until > now() AND o.failed_polls < 5) IS TRUE;
+
+-- keeps_crashing: whether the call has ended its worker so often that it waits for another build.
+CREATE OR REPLACE FUNCTION @schema@.keeps_crashing(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (o.status = 'unknown' AND o.not_before IS NULL AND o.crashes >= @schema@.crash_limit()) IS TRUE;
+END $$;
+
+-- lacks_query_address: whether the last status query could not be sent, because only the lost response had its address.
+CREATE OR REPLACE FUNCTION @schema@.lacks_query_address(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF o.queries = 0 OR o.remote_id IS NOT NULL THEN
+        RETURN false;
+    END IF;
+    RETURN (SELECT e.detail -> 'evidence' ? 'lacks' FROM @schema@.operation_evidence e
+            WHERE e.operation_id = o.operation_id AND e.kind = 'query' ORDER BY e.evidence_id DESC LIMIT 1) IS TRUE;
+END $$;
+
+-- call_state: of an unknown operation, needs_decision if only an operator can settle it or it is overdue; accepted if it is
+-- running; otherwise resending, which includes status queries.
+CREATE OR REPLACE FUNCTION @schema@.call_state(o @schema@.tool_operations) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN CASE WHEN o.attempts = o.attempts_not_sent THEN 'resending'
+                WHEN @schema@.call_is_running(o) THEN 'accepted'
+                WHEN o.escalated_at IS NOT NULL OR @schema@.keeps_crashing(o) THEN 'needs_decision'
+                WHEN @schema@.has_query(o.capability, o.declaration) AND NOT @schema@.lacks_query_address(o)
+                    THEN 'resending'
+                WHEN o.not_before IS NOT NULL AND @schema@.may_repeat_key(o, greatest(o.not_before, now())) THEN 'resending'
+                ELSE 'needs_decision' END;
+END $$;
