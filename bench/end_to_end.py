@@ -16,6 +16,7 @@ import uuid
 from collections.abc import Iterator
 from typing import Any
 
+import call_records
 import effects
 import report
 import restate
@@ -51,7 +52,7 @@ def isolate() -> None:
 
 
 @contextlib.contextmanager
-def restate_system(stack: Any) -> Iterator[systems.System]:
+def restate_system(stack: Any, tool_url: str = "") -> Iterator[systems.System]:
     bootstrap = stack.kafka.bootstrap
     tasks, results = (f"restate-{uuid.uuid4().hex[:8]}.{name}" for name in ("tasks", "results"))
     admin = AdminClient({"bootstrap.servers": bootstrap})
@@ -60,7 +61,7 @@ def restate_system(stack: Any) -> Iterator[systems.System]:
     with (
         systems.database(stack) as db,  # unused; its idle server is not counted
         tempfile.TemporaryDirectory(prefix="holdfast-peer-") as folder,
-        restate.serving(folder, bootstrap, results) as pids,
+        restate.serving(folder, bootstrap, results, tool_url) as pids,
         systems.process(systems.PROGRAMS / "kafka_driver", bootstrap, tasks, results) as driver,
     ):
         restate.subscribe(tasks)
@@ -131,18 +132,15 @@ def margins(medians: dict[str, Figures]) -> Iterator[tuple[str, float]]:
             yield f"{name}, sagas: {ratio:.2f} of its plain calls; {report.verdict(f'≥ {SAGA_TARGET}', margin)}", margin
 
 
-def measure(options: argparse.Namespace) -> int:
-    isolate()
-    names = report.selected(options.systems, TITLES)
+def measure_tasks(stack: Any, names: list[str], options: argparse.Namespace) -> tuple[list[float], dict[str, Figures]]:
     rounds: dict[str, list[Figures]] = {name: [] for name in names}
-    with systems.start_servers() as stack:
-        rates = choose_rates(stack, names, options)
-        for repetition in range(options.repetitions):
-            for name in names[:: -1 if repetition % 2 else 1]:
-                with started(name, stack, options) as system:
-                    rounds[name].append(one_round(system, rates, options))
-                shown = ", ".join(f"{key} {report.number(value)}" for key, value in rounds[name][-1].items())
-                print(f"end-to-end {repetition + 1}/{options.repetitions} {name}: {shown}", file=sys.stderr, flush=True)
+    rates = choose_rates(stack, names, options)
+    for repetition in range(options.repetitions):
+        for name in names[:: -1 if repetition % 2 else 1]:
+            with started(name, stack, options) as system:
+                rounds[name].append(one_round(system, rates, options))
+            shown = ", ".join(f"{key} {report.number(value)}" for key, value in rounds[name][-1].items())
+            print(f"end-to-end {repetition + 1}/{options.repetitions} {name}: {shown}", file=sys.stderr, flush=True)
     columns = {share: f"Median at {rate}/s, ms" for share, rate in rates.items()}
     columns |= {"cpu": f"CPU at {rates['middle']}/s, ms", "backlog": "Three-call runs/s", "wal_kb": "Their WAL, kB"}
     columns |= {"sagas": "Sagas/s", "saga_wal_kb": "Their WAL, kB"}
@@ -152,4 +150,29 @@ def measure(options: argparse.Namespace) -> int:
     judged = list(margins(medians))
     for line, _ in judged:
         print(line)
-    return report.finish("end-to-end", [margin for _, margin in judged], medians)
+    return [margin for _, margin in judged], medians
+
+
+def measure_call_records(
+    stack: Any, names: list[str], options: argparse.Namespace
+) -> tuple[list[float], dict[str, Figures]]:
+    def start(name: str, tool_url: str) -> contextlib.AbstractContextManager[systems.System]:
+        if name == "restate":
+            return restate_system(stack, tool_url)
+        settings = call_records.tool_settings(tool_url) | {"topics.partitions": str(PARTITIONS)}
+        settings["relay.mode"] = "at_least_once" if name == "at-least-once" else "exactly_once"
+        return systems.holdfast(stack, settings | dict(options.set))
+
+    return call_records.measure(start, {name: TITLES[name] for name in names if name != "c"}, options)
+
+
+WORKLOADS = {"tasks": measure_tasks, "call-records": measure_call_records}
+
+
+def measure(options: argparse.Namespace) -> int:
+    isolate()
+    names = report.selected(options.systems, TITLES)
+    with systems.start_servers() as stack:
+        parts = [WORKLOADS[name](stack, names, options) for name in report.selected(options.workloads, WORKLOADS)]
+    medians = {name: figures for _, part in parts for name, figures in part.items()}
+    return report.finish("end-to-end", [margin for found, _ in parts for margin in found], medians)

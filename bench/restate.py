@@ -17,10 +17,10 @@ from pathlib import Path
 import stack as servers
 import systems
 
-VERSION = "1.7.12"
+VERSION = "1.8.1"
 INSTALLED = Path(servers.DEPS, f"restate-{VERSION}").resolve()
 SERVER = "@restatedev/restate-server-linux-" + ("arm64" if platform.machine() == "aarch64" else "x64")
-PACKAGES = ["@restatedev/restate-sdk@1.17.2", f"{SERVER}@{VERSION}", "kafkajs@2.2.4"]
+PACKAGES = ["@restatedev/restate-sdk@1.18.4", f"{SERVER}@{VERSION}", "kafkajs@2.2.4"]
 SCRIPT = systems.DRIVERS / "restate.mjs"
 NODE_PORT, ADMIN_PORT, INGRESS_PORT, SERVICE_PORT = range(7001, 7005)
 CONFIG = """\
@@ -70,7 +70,7 @@ def start() -> contextlib.AbstractContextManager[subprocess.Popen[str]]:
 
 
 @contextlib.contextmanager
-def serving(folder: str, bootstrap: str = "", results: str = "") -> Iterator[list[int]]:
+def serving(folder: str, bootstrap: str = "", results: str = "", tool_url: str = "") -> Iterator[list[int]]:
     """Runs the server and the service in this network namespace, and yields their process IDs.
 
     With a Kafka address, the server knows that cluster as `k`, and the handler `publishing` writes to the topic `results`.
@@ -82,7 +82,7 @@ def serving(folder: str, bootstrap: str = "", results: str = "") -> Iterator[lis
     environment = os.environ | {"RESTATE_LOGGING": "ERROR", "NODE_ENV": "production"}
     commands: list[list[str | Path]] = [
         [server, "--no-logo", "--config-file", config],
-        ["node", SCRIPT, "serve", str(SERVICE_PORT), bootstrap, results],
+        ["node", SCRIPT, "serve", str(SERVICE_PORT), bootstrap, results, tool_url],
     ]
     with contextlib.ExitStack() as running:
         pids = []

@@ -1,4 +1,4 @@
-/* tool_server DELAY_MS: the HTTP tool of the benchmarks. Answers every POST with a small JSON object, DELAY_MS after it
+/* tool_server DELAY_MS [BYTES]: the HTTP tool of the benchmarks. Answers every POST with a JSON object, DELAY_MS after it
  * was read whole; keeps connections. Prints {"port"} when it listens and ends with standard input; then its last line is
  * {"requests","most_at_once"}. One thread: what is measured is the client. */
 #define _GNU_SOURCE
@@ -35,6 +35,8 @@ static struct {
     int64_t delay_us;
     long requests, most;
     int epoll;
+    char *answer;
+    size_t answer_n;
 } server;
 
 static int64_t now_us(void)
@@ -102,16 +104,30 @@ static void read_some(int fd)
         server.most = (long)server.count;
 }
 
+/* With `bytes`, the body also has a string of that many random letters. */
+static void make_answer(size_t bytes)
+{
+    char *text = calloc(bytes + 1, 1), *body;
+    for (size_t i = 0; i < bytes; i++)
+        text[i] = (char)('a' + random() % 26);
+    int n = bytes > 0 ? asprintf(&body, "{\"id\":\"r-1\",\"text\":\"%s\"}", text)
+                      : asprintf(&body, "{\"id\":\"r-1\",\"paid\":\"12.50\"}");
+    if (n < 0 || asprintf(&server.answer,
+                          "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", n, body) < 0)
+        exit(1);
+    server.answer_n = strlen(server.answer);
+    free(text);
+    free(body);
+}
+
 static void answer_due(void)
 {
-    static const char answer[] = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 27\r\n\r\n"
-                                 "{\"id\":\"r-1\",\"paid\":\"12.50\"}";
     int64_t now = now_us();
     while (server.count > 0 && server.waiting[server.first].due_us <= now) {
         int fd = server.waiting[server.first].fd;
         server.first = (server.first + 1) % CONNECTIONS;
         server.count--;
-        if (server.by_fd[fd]->open && write(fd, answer, sizeof(answer) - 1) < 0)
+        if (server.by_fd[fd]->open && write(fd, server.answer, server.answer_n) < 0)
             drop(fd);
     }
 }
@@ -142,6 +158,7 @@ static int listen_somewhere(void)
 int main(int argc, char **argv)
 {
     server.delay_us = argc > 1 ? atol(argv[1]) * 1000 : 0;
+    make_answer(argc > 2 ? strtoul(argv[2], NULL, 10) : 0);
     server.waiting = calloc(CONNECTIONS, sizeof(*server.waiting));
     server.epoll = epoll_create1(0);
     int listener = listen_somewhere();

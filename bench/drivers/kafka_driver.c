@@ -3,8 +3,8 @@
  *
  *   kafka_driver BOOTSTRAP TASK_TOPIC RESULT_TOPIC
  *
- * The kind of a request is a handler name. Tasks of the kind "once" have max_attempts = 1. A failed
- * run or a second result of a run ends the program. */
+ * The kind of a request is a handler name. Tasks of the kind "once" have max_attempts = 1, and
+ * the kind "call" sends call records for the tool "send". A failed run or a second result of a run ends the program. */
 #include <librdkafka/rdkafka.h>
 #include <math.h>
 #include <pthread.h>
@@ -78,6 +78,11 @@ static void submit(const struct round *round, int number)
 {
     char key[96], value[256];
     snprintf(key, sizeof key, "%s%d", round->prefix, number);
+    if (strcmp(round->kind, "call") == 0)
+        snprintf(value, sizeof value,
+                 "{\"type\":\"call\",\"task_id\":\"%s\",\"tool\":\"send\",\"request\":{\"n\":%d}}",
+                 key, number);
+    else
     snprintf(value, sizeof value,
              "{\"task_id\":\"%s\",\"handler\":\"%s\",%s\"input\":{\"steps\":[]}}", key, round->kind,
              strcmp(round->kind, "once") == 0 ? "\"max_attempts\":1," : "");

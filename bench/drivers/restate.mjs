@@ -1,15 +1,16 @@
-// `serve PORT [BOOTSTRAP RESULT_TOPIC]` runs the service.
+// `serve PORT [BOOTSTRAP RESULT_TOPIC TOOL_URL]` runs the service.
 // `drive INGRESS_PORT` speaks the driver protocol of systems.py; a kind such as calls3
 // ends in the number of ctx.run actions.
 import { Agent, request } from "node:http";
 import { createServer } from "node:http2";
 import { createInterface } from "node:readline";
+import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { load } from "./serve.mjs";
 
 const HOST = "127.0.0.1";
 const CONNECTIONS = 128;
-const [role, port, bootstrap, topic] = process.argv.slice(2);
+const [role, port, bootstrap, topic, toolUrl] = process.argv.slice(2);
 const agent = new Agent({ keepAlive: true });
 
 /**
@@ -24,6 +25,20 @@ async function connectProducer() {
   const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
   await producer.connect();
   return producer;
+}
+
+/**
+ * @param {string} key the idempotency key
+ * @param {unknown} body
+ * @returns {Promise<unknown>} the tool's result
+ */
+function post(key, body) {
+  const headers = { "content-type": "application/json", "idempotency-key": key };
+  return new Promise((resolve, reject) => {
+    request(toolUrl, { method: "POST", headers, agent }, (response) => resolve(json(response)))
+      .on("error", reject)
+      .end(JSON.stringify(body));
+  });
 }
 
 async function serve() {
@@ -58,12 +73,20 @@ async function serve() {
   /**
    * Takes a record of kafka_driver.c. Each call has one action for its intent and one for its effect.
    * @param {Context} ctx
-   * @param {{ task_id: string, handler: string }} task
+   * A call record needs no action for its intent, because Restate has stored the record.
+   * @param {Context} ctx
+   * @param {{ task_id: string, handler: string, type?: string, request?: unknown }} task
    */
   async function publishing(ctx, task) {
-    const calls = Number(task.handler.replace(/^\D+/, ""));
-    await (task.handler.startsWith("saga") ? saga(ctx, calls) : actions(ctx, 2 * calls));
-    const value = JSON.stringify({ type: "run.succeeded", task_id: task.task_id, output: null });
+    let output = null;
+    if (task.type === "call") {
+      const key = ctx.rand.uuidv4();
+      output = await ctx.run("call", () => post(key, task.request));
+    } else {
+      const calls = Number(task.handler.replace(/^\D+/, ""));
+      await (task.handler.startsWith("saga") ? saga(ctx, calls) : actions(ctx, 2 * calls));
+    }
+    const value = JSON.stringify({ type: "run.succeeded", task_id: task.task_id, output });
     await ctx.run("publish", async () => {
       await producer.send({ topic, messages: [{ key: task.task_id, value }] });
     });

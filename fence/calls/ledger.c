@@ -114,6 +114,7 @@ static const struct db_param result_params[] = {
     RECORD("evidence", evidence),
     RECORD("kept", kept),
     DB_SCALAR(struct record_in, token),
+    RECORD("ends", ends_run),
 };
 static const struct db_param not_sent_params[] = {
     RECORD_CLAIM,
@@ -139,7 +140,7 @@ static const struct db_column result_columns[] = {
     RECORDED(woke),      RECORDED(epoch),    RECORDED(status),
     RECORDED(held),      UPDATE(revision),   UPDATE(tenant_id),
     UPDATE(woke_reason), UPDATE(operations), UPDATE(history_deferred),
-    UPDATE(signals),     UPDATE(as_of),
+    UPDATE(signals),     UPDATE(as_of),      RECORDED(ended),
     DB_COLUMN_AS("may_stay", struct ledger_recorded, update.may_stay),
 };
 static const struct db_call record_calls[LEDGER_VERBS] = {
@@ -167,10 +168,10 @@ enum outcome ledger_record(struct fence *lane, enum ledger_verb verb,
     enum outcome outcome = fence_call(lane, &record_calls[verb], &in, &group, arena, ret_rows, ret_n);
     for (size_t i = 0; outcome == OUTCOME_OK && i < *ret_n; i++) {
         struct ledger_recorded *row = &(*ret_rows)[i];
+        row->update.row.outcome = row->ended ? OUTCOME_TERMINAL : OUTCOME_OK;
+        row->update.row.run_id = row->run_id;
+        row->update.row.epoch = row->epoch;
         if (row->held) {
-            row->update.row.outcome = OUTCOME_OK;
-            row->update.row.run_id = row->run_id;
-            row->update.row.epoch = row->epoch;
             fence_open_update(lane, &row->update, arena);
         }
     }

@@ -53,6 +53,7 @@ struct ledger_claimed {
     int64_t timeline;
     struct span sealed_why; // not NULL: request_body is still sealed
     bool is_undo;           // for a commit's claim; ledger_claim() returns it in the declaration
+    bool ends_run;          // for a commit's claim: it is the call of a call record
 };
 
 MUST_CHECK enum outcome ledger_claim(struct fence *lane, enum ledger_kind kind,
@@ -81,6 +82,7 @@ struct ledger_record {
     bool taken;              // unknown: the remote said that it has the request
     struct span poll_url;    // unknown: where the remote wants to be asked about it
     struct json_span evidence;
+    bool ends_run; // LEDGER_RESULT: see struct ledger_claimed
 };
 
 struct ledger_recorded {
@@ -91,6 +93,7 @@ struct ledger_recorded {
     int64_t epoch;
     struct span status; // of the operation now
     bool held;          // LEDGER_RESULT: this process holds the run, and must apply `update`
+    bool ended;         // LEDGER_RESULT: the result has ended the run; `update` says so
     struct fence_update update;
 };
 

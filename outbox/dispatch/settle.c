@@ -73,6 +73,7 @@ static struct ledger_record record_of(const struct dispatch *d)
                          : d->evidence},
         .kept = {d->kept},
         .declaration = d->claim.declaration.text,
+        .ends_run = d->claim.ends_run,
     };
 }
 
@@ -227,7 +228,9 @@ static enum outcome call(struct settler *s, enum ledger_verb verb, struct dispat
                 note_recorded(items[at], &rows[i]);
                 items[at]->is_late = verb == LEDGER_RESULT && rows[i].outcome == OUTCOME_LATE;
             }
-            if (rows[i].held) {
+            if (rows[i].ended) {
+                outbox_send_update(s->outbox, &rows[i].update);
+            } else if (rows[i].held) {
                 outbox_send_update(s->outbox, &rows[i].update);
                 s->handed_over += span_eq_text(rows[i].status, "succeeded") ? 1 : 0;
             }

@@ -68,6 +68,7 @@ static void send_call(struct pool *p, const struct session *s, const struct comm
         .tracestate = s->tracestate,
         .timeline = r->timeline,
         .is_undo = !span_is_null(intent->compensates),
+        .ends_run = config_is_call_handler(s->config),
     };
     p->told.send(p->told.opaque, r->build, claim_owner(r), &claim, r->asked_us);
 }

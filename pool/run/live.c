@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/metric.h"
 #include "pool/pool_int.h"
 #include "pool/run/pace_int.h"
 #include "pool/run/resume_int.h"
@@ -335,6 +336,11 @@ static struct session *apply(struct live *l, const struct fence_update *update, 
 void live_hand_over(struct live *l, const struct fence_update *update)
 {
     struct session *s = apply(l, update, 0);
+    if (s != NULL && update->row.outcome == OUTCOME_TERMINAL) { /* a call record has succeeded */
+        metric_add(METRIC_STEPS, LABELS(s->config->name, "succeed"), 1);
+        step_end(l->pool, s);
+        return;
+    }
     if (s == NULL || resume_at_once(l->pool, s, update))
         return;
     {

@@ -211,10 +211,11 @@ class Database:
                          p_ttl_ms=(ttl_ms, "bigint"), p_tools=(tools, "text[]"),
                          p_operation_ids=(list(operation_ids) or None, "text[]"))
 
-    def answer(self, *answers, token=None):
+    def answer(self, *answers, token=None, ends=None):
         """Answers of members of ANSWER_ITEM; remembered with the digest of intent()."""
         full = [{"digest": "sha256:1", "verdict": "succeeded"} | answer for answer in answers]
-        return self.call("record_result", **arrays(ANSWER_ITEM, full), p_token=(token, "uuid"))
+        return self.call("record_result", **arrays(ANSWER_ITEM, full), p_token=(token, "uuid"),
+                         **({"p_ends": (ends, "boolean[]")} if ends else {}))
 
     def not_answered(self, verb, *answers):
         """verb: record_not_sent or record_unknown."""

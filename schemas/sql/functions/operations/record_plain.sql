@@ -3,7 +3,8 @@
 -- Locks: run, operation.
 CREATE OR REPLACE FUNCTION @schema@.record_plain(c @schema@.control, p_operation_id text, p_owner text,
     p_revision bigint, p_attempt integer, p_digest text, p_remote_id text, p_result jsonb, p_evidence jsonb,
-    p_caller text, OUT o_run_id uuid, OUT o_epoch bigint, OUT o_state @schema@.live_state, OUT t timestamptz)
+    p_caller text, p_ends boolean,
+    OUT o_run_id uuid, OUT o_epoch bigint, OUT o_state @schema@.live_state, OUT o_ended boolean, OUT t timestamptz)
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     r      record;
@@ -50,10 +51,14 @@ BEGIN
         @schema@.response_evidence('succeeded', p_evidence, o.result));
     v_done := @schema@.emit_event(t, c, r.run_id, r.tenant_id, r.task_id, 'operation.succeeded', s.epoch, r.revision,
                                   @schema@.operation_event(o, NULL));
-    UPDATE @schema@.agent_runs x SET woke_reason = 'operations', updated_at = t WHERE x.run_id = r.run_id;
-
     o_run_id := r.run_id;
     o_epoch := s.epoch;
+    o_ended := CASE WHEN p_ends THEN @schema@.end_calls(ARRAY[r.run_id], ARRAY[p_result], p_caller) <> '{}'
+                    ELSE false END;
+    IF o_ended THEN
+        RETURN;
+    END IF;
+    UPDATE @schema@.agent_runs x SET woke_reason = 'operations', updated_at = t WHERE x.run_id = r.run_id;
     IF s.deferred THEN
         o_state := ROW(r.revision, r.tenant_id, 'operations'::text, true, true,
                        jsonb_build_array(@schema@.operation_context(o)), NULL::jsonb);

@@ -21,16 +21,18 @@
 --   missing         no such operation, or (status not NULL) no such claim was ever given out
 -- woke: the run became ready by this call (or, asked again, is ready): send the hint. epoch: of the run's lease.
 -- held: the process of p_token holds the run and gets no notice. Instead, one row of the run has the columns of live_states().
+-- p_ends: the operation is that of a call record. ended: its success has also ended the run; see end_calls().
 -- Errors: 22023, 25001, 54000 (too long or too large).
 -- Locks: runs, operations (in key order), then ready, timers by wake_runs().
 -- Tables: control, agent_runs, worker_leases, tool_operations, operation_evidence, ready, timers, signals,
 --         outbox_events, refusals.
 CREATE OR REPLACE FUNCTION @iface@.record_result(
     p_operation_ids text[], p_owners text[], p_revisions bigint[], p_attempts integer[], p_digests text[],
-    p_verdicts text[], p_remote_ids text[], p_results jsonb[], p_evidence jsonb[], p_kept jsonb[] DEFAULT NULL, p_token uuid DEFAULT NULL)
+    p_verdicts text[], p_remote_ids text[], p_results jsonb[], p_evidence jsonb[], p_kept jsonb[] DEFAULT NULL, p_token uuid DEFAULT NULL,
+    p_ends boolean[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, run_id uuid, woke boolean, epoch bigint, status text,
     held boolean, revision bigint, tenant_id text, woke_reason text, may_stay boolean, history_deferred boolean, operations jsonb,
-    signals jsonb, as_of timestamptz)
+    signals jsonb, as_of timestamptz, ended boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -43,6 +45,7 @@ DECLARE
     v_plain   boolean;  -- record_plain() is tried, and takes the locks
     v_caller  text := @schema@.process_of(p_token::text);
     v_woken   uuid[];
+    v_ended   uuid[];
     v_numbered boolean;
     v_failing boolean := true; -- a tool may have failures to forget
     v_events  @schema@.new_event[];
@@ -55,6 +58,7 @@ DECLARE
     v_settled uuid[];   -- its run, if this call settled the operation
     v_epochs  bigint[];
     v_held    uuid[];   -- its run, if the result is recorded and the caller holds the run
+    v_ending  uuid[];   -- the same, if the result may end it
     v_other   text[];   -- its outcome, if this call did not settle the operation
     v_states  @schema@.live_state[];
 BEGIN
@@ -67,9 +71,10 @@ BEGIN
         AND current_setting('transaction_isolation') = 'read committed';
     IF v_plain THEN
         u := @schema@.record_plain(c, p_operation_ids[1], p_owners[1], p_revisions[1], p_attempts[1], p_digests[1],
-                                   p_remote_ids[1], p_results[1], coalesce(p_evidence[1], '{}'), v_caller);
+                                   p_remote_ids[1], p_results[1], coalesce(p_evidence[1], '{}'), v_caller, p_ends[1]);
         IF u.o_run_id IS NOT NULL THEN
-            RETURN QUERY SELECT 1, 'recorded', u.o_run_id, false, u.o_epoch, 'succeeded', true, (u.o_state).*, u.t;
+            RETURN QUERY SELECT 1, 'recorded', u.o_run_id, false, u.o_epoch, 'succeeded', NOT u.o_ended, (u.o_state).*,
+                                u.t, u.o_ended;
             RETURN;
         END IF;
     END IF;
@@ -126,6 +131,10 @@ BEGIN
         v_epochs[x.item] := x.epoch;
         IF @schema@.process_of(x.owner) = v_caller THEN
             v_held[x.item] := x.run_id;
+            IF p_ends[x.item] AND p_verdicts[x.item] = 'succeeded' THEN
+                v_ending := coalesce(v_ending, array_fill(NULL::uuid, ARRAY[v_n]));
+                v_ending[x.item] := x.run_id;
+            END IF;
         END IF;
     END LOOP;
     IF v_numbered THEN
@@ -133,7 +142,16 @@ BEGIN
     END IF;
     IF v_events IS NOT NULL THEN
         PERFORM @schema@.emit_events(t, v_events);
-        v_woken := @schema@.wake_runs(v_settled, t, v_caller);
+        IF v_ending IS NOT NULL THEN
+            v_ended := @schema@.end_calls(v_ending, p_results, v_caller);
+            FOR n IN 1 .. v_n LOOP
+                CONTINUE WHEN (v_ending[n] = ANY (v_ended)) IS NOT TRUE;
+                v_held[n] := NULL;
+            END LOOP;
+        END IF;
+        IF (cardinality(v_ended) = cardinality(v_events)) IS NOT TRUE THEN
+            v_woken := @schema@.wake_runs(v_settled, t, v_caller);
+        END IF;
     END IF;
 
     IF coalesce(cardinality(v_events), 0) < v_n THEN
@@ -152,7 +170,7 @@ BEGIN
     IF v_failing THEN
         PERFORM @schema@.end_tool_holds(t, p_operation_ids);
     END IF;
-    IF v_held IS NOT NULL THEN
+    IF num_nonnulls(VARIADIC v_held) > 0 THEN
         v_states := @schema@.live_states(v_held, t, @schema@.why_closed(c) IS NULL);
     END IF;
     as_of := t;
@@ -163,7 +181,7 @@ BEGIN
         IF run_id IS NOT NULL THEN
             epoch := v_epochs[n];
             status := v_results[n].verdict;
-            woke := run_id = ANY (v_woken);
+            woke := (run_id = ANY (v_woken)) IS TRUE;
         ELSE
             SELECT o.run_id, o.status, (SELECT l.epoch FROM @schema@.worker_leases l WHERE l.run_id = o.run_id) INTO run_id, status, epoch
               FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_ids[n];
@@ -178,6 +196,7 @@ BEGIN
         history_deferred := s.history_deferred;
         operations := s.operations;
         signals := s.signals;
+        ended := (run_id = ANY (v_ended)) IS TRUE;
         RETURN NEXT;
     END LOOP;
 END
