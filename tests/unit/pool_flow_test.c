@@ -348,6 +348,21 @@ static void getters(struct hf *f)
                           hf_get_string_or(f, in, "/no", "none")));
 }
 
+static void doubles(struct hf *f)
+{
+    hf_succeed(f, hf_json(f, "[%g,%g]", hf_get_double(f, f->input, "/n") / 1e18,
+                          hf_get_double_or(f, f->input, "/n", 0) / 1e18));
+}
+
+static void a_double_may_be_written_as_an_integer_above_64_bits(void **state)
+{
+    (void)state;
+    invoke(doubles, "'input':{'n':-25000000000000000000}");
+    assert_non_null(strstr(decision_text, "[-25.0,-25.0]"));
+    invoke(doubles, "'input':{'n':1e999}");
+    assert_non_null(strstr(decision_text, "/n: not a number"));
+}
+
 static void getters_check_types_and_have_defaults(void **state)
 {
     (void)state;
@@ -705,6 +720,7 @@ int main(void)
         cmocka_unit_test(mistakes_are_named_and_commit_nothing),
         cmocka_unit_test(arguments_stay_values),
         cmocka_unit_test(numbers_keep_their_digits),
+        cmocka_unit_test(a_double_may_be_written_as_an_integer_above_64_bits),
         cmocka_unit_test(getters_check_types_and_have_defaults),
         cmocka_unit_test(nothing_follows_a_getter_that_reads_an_open_action),
         cmocka_unit_test(endings_copy_their_values),

@@ -50,12 +50,29 @@ HFI_PRIVATE yyjson_val *hfi_field(struct hf *f, yyjson_val *value, const char *p
     return NULL;
 }
 
-/* yyjson forces its own functions inline, so their addresses cannot be used. */
-HFI_PRIVATE bool hfi_is_number(yyjson_val *value)
+/* The value as a double, which may be rounded. False unless it is a number within that range. An
+ * integer of more than 64 bits is read as text, so that it keeps its digits. */
+HFI_PRIVATE bool hfi_read_double(yyjson_val *value, double *number)
 {
-    return yyjson_is_num(value);
+    yyjson_doc *doc = NULL;
+    if (yyjson_is_raw(value)) {
+        doc = yyjson_read(yyjson_get_raw(value), yyjson_get_len(value), 0);
+        value = yyjson_doc_get_root(doc);
+    }
+    bool is_number = yyjson_is_num(value);
+    if (is_number)
+        *number = yyjson_get_num(value);
+    yyjson_doc_free(doc);
+    return is_number;
 }
 
+HFI_PRIVATE bool hfi_is_number(yyjson_val *value)
+{
+    double number = 0;
+    return hfi_read_double(value, &number);
+}
+
+/* yyjson forces its own functions inline, so their addresses cannot be used. */
 HFI_PRIVATE bool hfi_is_bool(yyjson_val *value)
 {
     return yyjson_is_bool(value);
@@ -93,14 +110,17 @@ HFI_API int64_t hf_get_int_or(struct hf *f, yyjson_val *value, const char *point
 
 HFI_API double hf_get_double(struct hf *f, yyjson_val *value, const char *pointer)
 {
-    return yyjson_get_num(hfi_field(f, value, pointer, false, hfi_is_number, "not a number"));
+    yyjson_val *field = hfi_field(f, value, pointer, false, hfi_is_number, "not a number");
+    double number = 0;
+    return hfi_read_double(field, &number) ? number : 0;
 }
 
 HFI_API double hf_get_double_or(struct hf *f, yyjson_val *value, const char *pointer,
                                 double otherwise)
 {
     yyjson_val *field = hfi_field(f, value, pointer, true, hfi_is_number, "not a number");
-    return field != NULL ? yyjson_get_num(field) : otherwise;
+    double number = 0;
+    return hfi_read_double(field, &number) ? number : otherwise;
 }
 
 HFI_API bool hf_get_bool(struct hf *f, yyjson_val *value, const char *pointer)
