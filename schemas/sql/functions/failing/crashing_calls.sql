@@ -1,7 +1,9 @@
 -- A call that keeps ending its worker waits for another build or an operator, as a run does. Internal.
 
 -- note_call_crash: an attempt of the locked call was lost with its worker. It counts if the call would be sent again without limit.
-CREATE OR REPLACE FUNCTION @schema@.note_call_crash(t timestamptz, p_operation_id text) RETURNS void
+-- p_in_lookup: its lookup function was lost instead. Lookups have no limit, so that always counts.
+CREATE OR REPLACE FUNCTION @schema@.note_call_crash(t timestamptz, p_operation_id text,
+                                                    p_in_lookup boolean DEFAULT false) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     o @schema@.tool_operations;
@@ -9,8 +11,12 @@ BEGIN
     UPDATE @schema@.tool_operations x
        SET crashes = coalesce(x.crashes, 0) + 1, not_before = CASE WHEN coalesce(x.crashes, 0) + 1 < @schema@.crash_limit() THEN x.not_before END
      WHERE x.operation_id = p_operation_id AND x.not_before IS NOT NULL AND x.declaration @> '{"kind": "worker"}'
-       AND (x.capability = 'idempotency_key' OR x.declaration @> '{"max_attempts": 0}')
-       AND (SELECT r.max_attempts = @schema@.no_attempt_limit() FROM @schema@.agent_runs r WHERE r.run_id = x.run_id)
+       AND (p_in_lookup
+            -- Only its retention ends the resends of a key, except in a transactional tool.
+            OR (x.capability = 'idempotency_key' AND NOT x.declaration @> '{"fixed_retention": true}')
+            OR ((x.capability = 'idempotency_key' OR x.declaration @> '{"max_attempts": 0}')
+                AND (SELECT r.max_attempts = @schema@.no_attempt_limit() FROM @schema@.agent_runs r
+                     WHERE r.run_id = x.run_id)))
     RETURNING x.* INTO o;
     IF NOT @schema@.keeps_crashing(o) THEN
         RETURN;

@@ -110,11 +110,17 @@ $$;
 -- Not due for anybody until the query runs out; then for everybody.
 CREATE OR REPLACE FUNCTION @schema@.query_take(p_owner text, p_token uuid, p_ids text[], t timestamptz, p_ttl_ms bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    -- The previous query of these was lost with its pod, which a lookup function in a plugin can have ended.
+    v_lost text[] := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o
+                            WHERE o.operation_id = ANY (p_ids) AND o.query_owner IS NOT NULL
+                              AND o.declaration @> '{"lookup": true}');
 BEGIN
     UPDATE @schema@.tool_operations o
        SET query_owner = p_owner, query_since = t, query_until = t + p_ttl_ms * interval '1 millisecond',
            queries = o.queries + 1, not_before = t + p_ttl_ms * interval '1 millisecond'
      WHERE o.operation_id = ANY (p_ids);
+    PERFORM @schema@.note_call_crash(t, id, true) FROM unnest(v_lost) id;
     INSERT INTO @schema@.claims (token, owner, operations, revisions, made_at)
     SELECT p_token, p_owner, p_ids, array_agg(o.queries ORDER BY i.ord), t
       FROM unnest(p_ids) WITH ORDINALITY AS i(id, ord)

@@ -62,6 +62,9 @@ BEGIN
        FROM unnest(p_operation_ids, p_retry_ms, p_at_work, p_evidence, v_outcomes)
             AS i(operation_id, retry_ms, at_work, evidence, outcome)
       WHERE i.outcome = 'apply';
+    PERFORM @schema@.note_call_crash(t, i.operation_id, true)
+       FROM unnest(p_operation_ids, p_evidence, v_outcomes) AS i(operation_id, evidence, outcome)
+      WHERE i.outcome = 'apply' AND i.evidence ? 'crashed';
     WITH named AS (
         UPDATE @schema@.tool_operations o SET remote_id = i.remote_id
           FROM unnest(p_operation_ids, p_remote_ids, v_outcomes) AS i(operation_id, remote_id, outcome)
