@@ -273,21 +273,26 @@ HFI_PRIVATE bool hfi_expand(struct hfi_pass *pass, struct hfi_text *text, const 
     return complete && !hfi_has_error(pass->invocation);
 }
 
-HFI_API yyjson_val *hf_json(struct hf *f, const char *format, ...)
+HFI_PRIVATE yyjson_val *hfi_build_json(struct hfi_pass *pass, const char *format,
+                                       va_list *arguments)
 {
-    struct hfi_pass *pass = hfi_pass_of(f);
     struct hfi_text text = hfi_text_new(&pass->memory);
-    va_list arguments;
-    va_start(arguments, format);
-    bool complete = hfi_expand(pass, &text, format, &arguments);
-    va_end(arguments);
-    if (!complete) {
+    if (!hfi_expand(pass, &text, format, arguments)) {
         hfi_free(&pass->memory, text.data);
         return NULL;
     }
     yyjson_val *value = hfi_parse_text(&text);
     if (value == NULL)
         hfi_mistake(pass, format, "not JSON; use only UTF-8 and finite numbers");
+    return value;
+}
+
+HFI_API yyjson_val *hf_json(struct hf *f, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    yyjson_val *value = hfi_build_json(hfi_pass_of(f), format, &arguments);
+    va_end(arguments);
     return value;
 }
 
