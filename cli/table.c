@@ -879,7 +879,7 @@ const struct command command_table[] = {
     {"tool check", "NAME", 1, 1, command_tool_check,
      "show a tool's guarantees and test its connection",
      "Sends no request that could have an effect. Exits with 1 if the tool does not respond as\n"
-     "configured.",
+     "configured. For a tool function, it starts the worker and reads its declaration.",
      NULL, EXAMPLES_AND_JSON({"holdfast tool check payments", "before the first operation"})},
     {"config print", "", 0, 0, command_config_print,
      "print the effective configuration and each value's source", "Secrets are masked.", NULL,

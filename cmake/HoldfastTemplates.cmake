@@ -2,8 +2,8 @@
 # The project in C is examples/c.
 function(holdfast_templates root output)
     file(GLOB_RECURSE files CONFIGURE_DEPENDS "${root}/*.in")
-    foreach(name Makefile client.h consume.c handler.c invoice.conf order.c order.conf produce.c send.sh
-                 subscription.c test.sh tool.sh)
+    foreach(name Makefile consume.c fake_tools.c handler.c invoice.conf ipam.c ipam.h produce.c provision.c
+                 provision.conf subscription.c test.conf test.sh tools.c tools_test.c)
         list(APPEND files "${CMAKE_SOURCE_DIR}/examples/c/${name}")
     endforeach()
     set(rows "")

@@ -91,6 +91,7 @@ bool config_is_set(const struct config *cfg, const char *section, const char *na
 /* An option that a worker's code sets for one of its handlers or tools. */
 struct config_declaration {
     const char *worker, *section, *name, *value;
+    bool of_flow; /* the section is a handler of flow.h, which the pod invokes itself */
 };
 /* A new configuration with the settings of `cfg` on top of the declarations of its workers, which
  * are `complete` unless a worker has yet to connect.

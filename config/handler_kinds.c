@@ -55,7 +55,7 @@ void config_apply_handler_kind(struct loading *l, struct config_handler *h)
     check_on_failure(l, section, h);
     if (h->max_per_worker > 0 && h->kind != HANDLER_WORKER)
         config_error(l, section, "max_per_worker needs kind = worker");
-    if (h->time_skipping && !is_plugin && h->kind != HANDLER_EXEC)
+    if (h->time_skipping && !is_plugin && h->kind != HANDLER_EXEC && !config_handler_undeclared(h))
         config_error(l, section, "time_skipping needs kind = plugin or kind = exec");
     config_check_flow(l, section, h);
     if (h->command[0] != '\0' && config_setting(l->cfg, section, "kind") == NULL)

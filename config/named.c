@@ -180,8 +180,8 @@ static void apply_handlers(struct loading *l, const char **names)
         apply(l, "handler", names[i], &handlers[i]);
         if (is_plan && config_setting(l->cfg, "handler.plan", "kind") == NULL)
             handlers[i].kind = HANDLER_PLAN;
+        config_apply_worker_handler(l, &handlers[i]); /* which may change the kind */
         config_apply_handler_defaults(l, &handlers[i]);
-        config_apply_worker_handler(l, &handlers[i]);
         config_apply_handler_kind(l, &handlers[i]);
         has_plan |= is_plan;
     }

@@ -295,8 +295,10 @@ NAMED(source, max_attempts, INT, "0", 0, 1000, "", 0, "Attempts before a run fai
 NAMED(source, format, CHOICE, "json", 0, 0, "json|avro|bytes", 0,
       "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [Formats](sources.md#formats)")
 
-NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application, for /bin/sh; see the [SDK guide](../guides/sdk.md)")
+NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application or a program in C, for /bin/sh; see the [SDK guide](../guides/sdk.md)")
 NAMED(worker, listen, TEXT, "", 0, 0, "", 0, "Instead of command: the path of a Unix socket to which the application [connects](../guides/workers.md), up to 107 bytes; or tls://IP:PORT or tcp://IP:PORT")
+NAMED(worker, library, TEXT, "", 0, 0, "", 0, "Instead of command: the path of a plugin with [tools and handlers in C](c-tools.md)")
+NAMED(worker, argument, TEXT, "", 0, 0, "", 0, "With library: text passed to the plugin's open function")
 NAMED(worker, listen_access, CHOICE, "user", 0, 0, "user|group|all", 0, "Who may connect: the pod's user, also the socket's group, or everyone who can reach its directory")
 NAMED(worker, token, TEXT, "", 0, 0, "", SECRET, "With a network address: the tokens that a worker may present, of 16 to 256 characters each, separated by commas. Empty: those in HOLDFAST_WORKER_TOKEN")
 NAMED(worker, token_file, TEXT, "", 0, 0, "", 0, "Instead of token: a file with one token per line, read again for each connection")

@@ -381,6 +381,7 @@ struct config_worker {
     const char *name;
     const char *build;
     const char *command;
+    const char *library, *argument; /* "" unless it is a plugin */
     const char *listen; /* "" if the pod starts the processes */
     const char *host, *port; /* NULL unless `listen` is a network address */
     const char *token, *token_file, *cert_file, *key_file;

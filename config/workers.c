@@ -28,17 +28,22 @@ void config_check_worker(struct loading *l, struct config_worker *w)
                                                "max_memory_bytes"};
     const char *section = arena_printf(l->arena, "worker.%s", w->name);
     bool listens = w->listen[0] != '\0';
-    if (listens == (w->command[0] != '\0'))
-        config_error(l, section, "set either command or listen");
+    bool is_plugin = w->library[0] != '\0';
+    if (listens + is_plugin + (w->command[0] != '\0') != 1)
+        config_error(l, section, "set either command or listen, or library for a plugin");
+    if (!is_plugin && w->argument[0] != '\0')
+        config_error(l, section, "argument needs library; give a program its argument in command");
     if (strlen(w->listen) > SOCKET_PATH_BYTES)
         config_error(l, section, "listen: the path of a socket has at most %d bytes",
                      SOCKET_PATH_BYTES);
     config_check_worker_address(l, section, w);
-    for (size_t i = 0; listens && i < COUNT_OF(need_command); i++)
+    for (size_t i = 0; (listens || is_plugin) && i < COUNT_OF(need_command); i++)
         if (config_setting(l->cfg, section, need_command[i]) != NULL)
-            config_error(l, section,
-                         "%s needs command: the pod does not start or kill a worker that connects",
-                         need_command[i]);
+            config_error(l, section, "%s needs command: %s", need_command[i],
+                         is_plugin ? "a plugin is part of the pod's process"
+                                   : "the pod does not start or kill a worker that connects");
+    if (is_plugin)
+        w->heartbeat_timeout_ms = 0;
     if (listens)
         apply_connected(l, section, w);
     else if (config_setting(l->cfg, section, "on_stuck") != NULL)
@@ -53,12 +58,12 @@ bool config_listens(const struct config *cfg)
     return false;
 }
 
-static bool connects(const struct config *cfg, const char *worker)
+static const struct config_worker *find_worker(const struct config *cfg, const char *name)
 {
     for (size_t i = 0; i < cfg->n_workers; i++)
-        if (strcmp(cfg->workers[i].name, worker) == 0)
-            return cfg->workers[i].listen[0] != '\0';
-    return false;
+        if (strcmp(cfg->workers[i].name, name) == 0)
+            return &cfg->workers[i];
+    return NULL;
 }
 
 /* Returns the worker that declares the section, or "". */
@@ -91,15 +96,33 @@ static const char *owner(struct loading *l, const char *section, bool is_worker_
     return arena_dup_text(l->arena, span_of(worker));
 }
 
+/* A worker in C only declares its handlers. They execute in its library, or in further processes of
+ * its program. */
+static void apply_flow_handler(struct loading *l, const char *section, struct config_handler *h,
+                               const struct config_worker *w)
+{
+    if (w->listen[0] != '\0')
+        config_error(l, section, "a worker that connects cannot declare a handler of flow.h");
+    h->kind = w->library[0] != '\0' ? HANDLER_PLUGIN : HANDLER_EXEC;
+    h->library = w->library;
+    h->command = w->command;
+    if (config_setting(l->cfg, section, "env") == NULL)
+        h->env = w->env;
+}
+
 void config_apply_worker_handler(struct loading *l, struct config_handler *h)
 {
     const char *section = arena_printf(l->arena, "handler.%s", h->name);
     h->worker = owner(l, section, h->kind == HANDLER_WORKER);
     if (h->kind != HANDLER_WORKER)
         return;
-    for (size_t i = 0; i < l->cfg->n_workers; i++)
-        if (strcmp(l->cfg->workers[i].name, h->worker) == 0)
-            h->worker_is_remote = l->cfg->workers[i].host != NULL;
+    const struct config_worker *w = find_worker(l->cfg, h->worker);
+    struct name_index declared = name_index_find(l->declared_sections, section);
+    if (w != NULL && l->declarations[declared.entries[0].position].of_flow) {
+        apply_flow_handler(l, section, h, w);
+        return;
+    }
+    h->worker_is_remote = w != NULL && w->host != NULL;
     h->prefetch_ms = 0; /* every leased run starts at once */
     if (config_setting(l->cfg, section, "max_in_flight") == NULL)
         h->max_in_flight = DEFAULT_MAX_IN_FLIGHT;
@@ -109,9 +132,10 @@ void config_apply_worker_tool(struct loading *l, struct config_tool *t)
 {
     const char *section = arena_printf(l->arena, "tool.%s", t->name);
     t->worker = owner(l, section, t->kind == TOOL_WORKER);
-    if (t->absent_is_final_after_ms > 0 && connects(l->cfg, t->worker))
+    const struct config_worker *w = find_worker(l->cfg, t->worker);
+    if (t->absent_is_final_after_ms > 0 && w != NULL && w->command[0] == '\0')
         config_error(l, section,
                      "absent_is_final_after_ms needs a worker that the pod can kill; remove it, "
-                     "or set worker.%s.command instead of listen",
-                     t->worker);
+                     "or set worker.%s.command instead of %s",
+                     t->worker, w->listen[0] != '\0' ? "listen" : "library");
 }

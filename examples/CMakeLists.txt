@@ -8,17 +8,13 @@ target_include_directories(primes PRIVATE "${CMAKE_SOURCE_DIR}/sdk/c/include")
 target_link_libraries(primes PRIVATE holdfast_flags)
 
 # The same for the project of `holdfast init c`, which users build with its Makefile.
-add_library(invoice_example OBJECT c/handler.c c/produce.c c/consume.c c/subscription.c)
-target_include_directories(invoice_example PRIVATE "${CMAKE_SOURCE_DIR}/sdk/c/include")
-target_link_libraries(invoice_example PRIVATE holdfast_flags lib::yyjson lib::msgpack lib::rdkafka)
-
-# The tests take its saga through faults, as a plugin and as a program, with this build's sanitizers.
-add_library(order_plugin MODULE c/order.c)
-add_executable(order_program c/order.c)
-foreach(target order_plugin order_program)
-    target_include_directories(${target} PRIVATE "${CMAKE_SOURCE_DIR}/sdk/c/include")
-    target_link_libraries(${target} PRIVATE holdfast_flags lib::yyjson)
-endforeach()
+add_library(c_example OBJECT c/consume.c c/fake_tools.c c/handler.c c/ipam.c c/produce.c c/provision.c c/subscription.c c/tools.c)
+target_include_directories(c_example PRIVATE "${CMAKE_SOURCE_DIR}/sdk/c/include")
+target_link_libraries(c_example PRIVATE holdfast_flags lib::yyjson lib::msgpack lib::rdkafka)
+if(HOLDFAST_TESTS)
+    target_sources(c_example PRIVATE c/tools_test.c)
+    target_link_libraries(c_example PRIVATE lib::cmocka)
+endif()
 
 # That Makefile finds these files beside the program's folder, in an installation and in a build.
 file(GLOB_RECURSE headers CONFIGURE_DEPENDS RELATIVE "${CMAKE_SOURCE_DIR}/sdk/c/include/holdfast" "${CMAKE_SOURCE_DIR}/sdk/c/include/holdfast/*.h")

@@ -103,6 +103,11 @@ bool worker_leaving(const struct worker_call *call)
     return worker_listens(p->worker) ? p->peer.leave_us != 0 : p->draining;
 }
 
+bool worker_can_be_killed(const struct worker_call *call)
+{
+    return call->process->worker->config->command[0] != '\0';
+}
+
 void worker_kill(struct worker_call *call, const char *why)
 {
     call->process->kill_reason = why;
@@ -222,7 +227,8 @@ void calls_tick(struct worker_process *p, int64_t now_us)
 void calls_lose(struct worker_process *p, const struct worker_call_ops *ops, uint64_t bytes_read,
                 const char *detail)
 {
-    struct worker_loss loss = {.detail = detail, .alive = ops != NULL || worker_listens(p->worker)};
+    bool alive = ops != NULL || worker_listens(p->worker) || worker_is_plugin(p->worker);
+    struct worker_loss loss = {.detail = detail, .alive = alive};
     loss.stopping = p->peer.leave_us != 0;
     size_t active = p->active.n, isolated = count_isolated(p);
     struct worker_call *const heads[] = {p->active.first, p->queued.first};

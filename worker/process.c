@@ -8,7 +8,7 @@
 #include "base/oom_guard.h"
 #include "base/process.h"
 #include "base/shell.h"
-#include "worker/worker_int.h"
+#include "worker/plugin_int.h"
 
 #define RESTART_US CLOCK_SECOND
 #define TRIAL_US CLOCK_SECOND /* a program may open its port just after its hello */
@@ -95,11 +95,14 @@ static void fail(struct worker_process *p, const char *why)
     text_addf(&detail, "worker %s ", p->worker->config->name);
     if (why != NULL)
         text_add_str(&detail, why);
+    else if (worker_is_plugin(p->worker))
+        text_addf(&detail, "failed: %s", plugin_failure(p->worker));
     else
         text_addf(&detail, "ended with %s", process_how(&ended, how, sizeof(how)));
     if (why != NULL && why == p->worker->outdated && p->worker->all->purpose == WORKERS_SERVE)
         text_add_str(&detail, ", and restart the pod");
-    if (why == NULL && ended.status == 0 && p->worker->hello.declarations.n == 0)
+    if (why == NULL && ended.status == 0 && p->worker->hello.declarations.n == 0 &&
+        !worker_is_plugin(p->worker))
         text_add_str(
             &detail,
             " before declaring its tasks; use python -m holdfast, or app.serve() in JavaScript");
@@ -212,6 +215,24 @@ void worker_process_init(struct worker_process *p, struct supervisor *supervisor
     p->on_demand = on_demand;
 }
 
+/* A plugin cannot be killed or replaced, so it starts again only once its threads have ended. */
+static void tick_plugin(struct worker_process *p, int64_t now_us)
+{
+    plugin_note_crash(p);
+    if (p->spare || p->on_demand || supervised_running(&p->os) || now_us < p->restart_us ||
+        ending_has_begun() || !plugin_has_stopped(p->worker))
+        return;
+    p->restart_us = now_us + RESTART_US;
+    const char *problem = plugin_start(p);
+    struct text why CLEANUP(text_free) = TEXT_EMPTY;
+    if (problem == NULL) {
+        p->os.deadline_us = clock_deadline_us(p->worker->config->start_timeout_ms * CLOCK_MS);
+        return;
+    }
+    text_addf(&why, "cannot be started: %s", problem);
+    fail(p, why.p);
+}
+
 void worker_process_tick(struct worker_process *p, int64_t now_us)
 {
     calls_tick(p, now_us);
@@ -219,6 +240,10 @@ void worker_process_tick(struct worker_process *p, int64_t now_us)
         heartbeat_tick(p, now_us);
     if (worker_listens(p->worker)) {
         connection_tick(p, now_us);
+        return;
+    }
+    if (worker_is_plugin(p->worker)) {
+        tick_plugin(p, now_us);
         return;
     }
     if (p->worker->extra == EXTRA_FAILS && now_us >= p->worker->extra_retry_us)

@@ -1,12 +1,14 @@
 /* Parses message frames and the declarations in `hello`. */
+#include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/memory.h"
 #include "schemas/codec/json.h"
 #include "worker/worker_int.h"
 
-enum { ID_DIGITS = 18 };
+enum { ID_DIGITS = 18, MAX_IN_FLIGHT = 100000 };
 
 bool worker_parse_message(struct span line, struct worker_message *ret)
 {
@@ -40,6 +42,7 @@ int64_t worker_message_integer(struct span body, const char *field, int64_t max)
 struct declarations {
     struct arena *arena;
     const char *worker;
+    bool of_flow; /* of the next items */
     struct config_declaration *items;
     size_t n;
 };
@@ -47,8 +50,9 @@ struct declarations {
 static void add(struct declarations *d, const char *section, struct span name, struct span value)
 {
     d->items = memory_resize(d->items, d->n + 1, sizeof(*d->items));
-    d->items[d->n++] = (struct config_declaration){
-        d->worker, section, arena_dup_text(d->arena, name), arena_dup_text(d->arena, value)};
+    d->items[d->n++] =
+        (struct config_declaration){d->worker, section, arena_dup_text(d->arena, name),
+                                    arena_dup_text(d->arena, value), d->of_flow};
 }
 
 static void add_options(struct declarations *d, const char *section,
@@ -57,6 +61,16 @@ static void add_options(struct declarations *d, const char *section,
     for (struct json_iter it = json_iter(options); json_next(&it);)
         add(d, section, it.key,
             json_is(it.value, JSON_STRING) ? json_text(it.value) : json_write(it.value, d->arena));
+}
+
+/* Sets an option of each section in `named` that does not declare it. */
+static void add_default(struct declarations *d, const char *kind, const struct json_value *named,
+                        const char *option, const char *value)
+{
+    for (struct json_iter it = json_iter(named); json_next(&it);)
+        if (json_get(it.value, option) == NULL)
+            add(d, arena_printf(d->arena, "%s.%.*s", kind, SPAN_ARG(it.key)), span_of(option),
+                span_of(value));
 }
 
 /* `more` has further options by name, or is NULL. */
@@ -79,16 +93,29 @@ static bool add_sections(struct declarations *d, const char *kind, const struct 
 }
 
 /* Returns the problem, or NULL. */
-static const char *add_hello(struct declarations *d, struct span text)
+static const char *add_hello(struct declarations *d, const struct worker *w)
 {
     const struct json_value *hello;
     struct json_error error;
-    if (!json_parse(text, NULL, d->arena, &hello, &error))
+    if (!json_parse(text_span(&w->hello.declarations), NULL, d->arena, &hello, &error))
         return error.detail.p;
     if (!add_sections(d, "handler", json_get(hello, "tasks"), NULL) ||
         !add_sections(d, "tool", json_get(hello, "tools"), json_get(hello, "readings")))
         return "\"tasks\" and \"tools\" must map names to objects";
-    return NULL;
+    /* Further calls then wait in the database, where their timeout has not begun. */
+    int64_t threads = 0;
+    if (json_integer(json_get(hello, "threads"), &threads) && threads > 0)
+        add_default(
+            d, "tool", json_get(hello, "tools"), "max_in_flight",
+            arena_printf(d->arena, "%" PRId64,
+                         MIN(MIN(threads, MAX_IN_FLIGHT) * w->config->processes, MAX_IN_FLIGHT)));
+    const struct json_value *handlers = json_get(hello, "handlers");
+    d->of_flow = true;
+    bool valid = handlers == NULL || add_sections(d, "handler", handlers, NULL);
+    if (valid)
+        add_default(d, "handler", handlers, "build", w->hello.build);
+    d->of_flow = false;
+    return valid ? NULL : "\"handlers\" must map names to objects";
 }
 
 struct config *worker_apply_hellos(const struct config *cfg, const struct worker *workers,
@@ -105,7 +132,7 @@ struct config *worker_apply_hellos(const struct config *cfg, const struct worker
         if (hello->declarations.n == 0 || shared) /* another service may bring further names */
             complete = false;
         if (hello->declarations.n > 0)
-            problem = add_hello(&d, text_span(&workers[i].hello.declarations));
+            problem = add_hello(&d, &workers[i]);
     }
     struct config *extended = NULL;
     if (problem != NULL)

@@ -6,7 +6,7 @@
 #include "base/ending.h"
 #include "base/log.h"
 #include "base/memory.h"
-#include "worker/worker_int.h"
+#include "worker/plugin_int.h"
 
 #define TICK_US (100 * CLOCK_MS)
 #define THROTTLED_US (10 * CLOCK_MS)
@@ -261,6 +261,10 @@ static bool await_declarations(struct workers *all, struct text *errors)
         /* An upgrade must not stop the pod's other work. `holdfast up` reports a failed start. */
         if (w->outdated != NULL && all->purpose == WORKERS_SERVE && !all->base->pod.development)
             continue;
+        if (w->hello.declarations.n == 0 && worker_is_plugin(w)) {
+            text_addf(errors, "%s (library: %s)\n", w->failure.p, w->config->library);
+            return false;
+        }
         if (w->hello.declarations.n == 0) {
             text_addf(errors, "%s (command: %s)\n", w->failure.p, w->config->command);
             if (all->purpose != WORKERS_SERVE && w->outdated == NULL)
@@ -341,6 +345,15 @@ static size_t count_processes(const struct config_worker *config)
                                      : (size_t)config->processes + 1 + SPARE_PROCESSES;
 }
 
+static void load_plugin(struct worker *w)
+{
+    const char *problem = plugin_load(w);
+    if (problem == NULL)
+        return;
+    text_addf(&w->failure, "worker %s cannot be loaded: %s", w->config->name, problem);
+    health_note_end(w->processes, w->failure.p);
+}
+
 static void init_processes(struct worker *w)
 {
     size_t n = (size_t)w->config->processes;
@@ -353,7 +366,9 @@ static void init_processes(struct worker *w)
         if (k < n)
             w->serving[k] = p;
     }
-    if (serves && !worker_listens(w))
+    if (worker_is_plugin(w))
+        load_plugin(w);
+    else if (serves && !worker_listens(w))
         worker_log_withheld(w);
 }
 
@@ -420,13 +435,16 @@ void workers_stop(struct workers *all, int64_t grace_us)
 {
     if (all == NULL)
         return;
-    supervisor_close(&all->supervisor, announce_end(all, grace_us), 0);
+    grace_us = announce_end(all, grace_us);
+    int64_t until_us = clock_deadline_us(grace_us);
+    supervisor_close(&all->supervisor, grace_us, 0);
     for (size_t i = 0; i < all->process_n; i++) {
         text_free(&all->processes[i].start_output);
         text_free(&all->processes[i].heartbeat.steps);
         kept_clear(&all->processes[i]);
     }
     for (size_t i = 0; i < all->n; i++) {
+        plugin_close(&all->workers[i], until_us);
         free((void *)all->workers[i].serving);
         hello_free(&all->workers[i].hello);
         text_free(&all->workers[i].failure);

@@ -152,6 +152,8 @@ bool worker_unresponsive(const struct worker_call *call, int64_t now_us);
 /* Whether the call's process has connected by itself, so that the pod cannot kill it. Its calls
  * outlive the connection; see worker/resume.h. */
 bool worker_is_connected(const struct worker_call *call);
+/* Whether the call's process is one that the pod has started. */
+bool worker_can_be_killed(const struct worker_call *call);
 /* The pod's Unix time `wall_us` by the clock of the call's process, in ms and never too late. */
 int64_t worker_clock_ms(const struct worker_call *call, int64_t wall_us);
 /* Whether a run may continue beside code of it that has not stopped (worker.NAME.on_stuck). */

@@ -84,11 +84,18 @@ struct worker {
     atomic_bool running, available; /* a process is ready; one accepts calls */
     /* Whether an extra process can run beside the others. It cannot if they hold a port. */
     enum { EXTRA_UNTRIED, EXTRA_WORKS, EXTRA_FAILS } extra;
-    int64_t extra_retry_us;  /* the failure may have had another cause */
-    bool left_out;           /* a replay goes on without it */
-    int listen_fd, lock_fd;  /* -1 without a socket */
-    struct gateway *gateway; /* instead of them, with a TCP address */
+    int64_t extra_retry_us;       /* the failure may have had another cause */
+    bool left_out;                /* a replay goes on without it */
+    int listen_fd, lock_fd;       /* -1 without a socket */
+    struct gateway *gateway;      /* instead of them, with a TCP address */
+    struct worker_plugin *plugin; /* NULL unless its library is loaded */
 };
+
+/* Its only process stands for threads of the pod. */
+static inline bool worker_is_plugin(const struct worker *w)
+{
+    return w->config->library[0] != '\0';
+}
 
 static inline bool worker_listens(const struct worker *w)
 {

@@ -3,7 +3,7 @@
 
 #include "admin/programs.h"
 #include "base/shell.h"
-#include "pool/handlers/library.h"
+#include "worker/library.h"
 
 static void check_program(struct doctor *d, const char *section, const char *name,
                           const char *command)
@@ -15,11 +15,11 @@ static void check_program(struct doctor *d, const char *section, const char *nam
               "%s does not exist or is not executable", missing);
 }
 
-static void check_library(struct doctor *d, const struct config_handler *h)
+static void check_library(struct doctor *d, const char *section, const char *name, const char *path)
 {
-    const char *error = library_check(h->library);
+    const char *error = path[0] != '\0' ? library_check(path) : NULL;
     if (error != NULL)
-        found(d, VERDICT_FAIL, arena_printf(d->arena, "handler.%s.library", h->name),
+        found(d, VERDICT_FAIL, arena_printf(d->arena, "%s.%s.library", section, name),
               "install the library or correct its path; run doctor where the pods run",
               "no pod can start: %s", error);
 }
@@ -33,7 +33,9 @@ void check_programs(struct doctor *d)
         check_program(d, "handler", cfg->handlers[i].name, cfg->handlers[i].command);
     for (size_t i = 0; i < cfg->n_handlers && cfg->pool.enabled; i++)
         if (cfg->handlers[i].kind == HANDLER_PLUGIN)
-            check_library(d, &cfg->handlers[i]);
+            check_library(d, "handler", cfg->handlers[i].name, cfg->handlers[i].library);
+    for (size_t i = 0; i < cfg->n_workers; i++)
+        check_library(d, "worker", cfg->workers[i].name, cfg->workers[i].library);
     for (size_t i = 0; i < cfg->n_tools; i++)
         check_program(d, "tool", cfg->tools[i].name, cfg->tools[i].command);
 }

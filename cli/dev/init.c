@@ -110,7 +110,8 @@ static void print_next_steps(const struct language *language, bool has_config, s
            language->test, language->app, has_config ? " --config holdfast.conf" : "");
 }
 
-/* C has no SDK: its project is a saga with its test, and a plugin with two Kafka clients. */
+/* C has no SDK: its project is a saga with its tools and tests, and a plugin with two Kafka
+ * clients. */
 static int init_c(struct arena *arena)
 {
     if (!write_project("c", arena))
@@ -118,7 +119,7 @@ static int init_c(struct arena *arena)
     char prefix[PATH_MAX];
     const char *folder = installation_find("..", prefix) ? prefix : "PATH_TO_HOLDFAST";
     const char *word = shell_word(span_of(folder), arena);
-    printf("\nTest the saga in order.c:\n"
+    printf("\nTest the saga in provision.c:\n"
            "  make test HOLDFAST=%s\n\n"
            "With the headers of librdkafka and msgpack-c installed, build the rest and start it:\n"
            "  make HOLDFAST=%s\n"

@@ -1,34 +1,49 @@
-# Builds the handlers, the producer and the consumer. HOLDFAST is the folder that has include/holdfast.
+# Builds the plugins, the producer and the consumer. HOLDFAST is the folder that has include/holdfast.
 HOLDFAST ?= $(shell dirname "$$(realpath "$$(command -v holdfast)")")/..
 CFLAGS ?= -O1 -Wall -Wextra
-INCLUDES = -I"$(HOLDFAST)/include"
 
 ifeq ($(shell pkg-config --exists 'yyjson >= 0.8' && echo yes),yes)
-JSON = $(shell pkg-config --cflags --libs yyjson)
-else # use the copy that comes with holdfast
+JSON_FLAGS = $(shell pkg-config --cflags yyjson)
+JSON = $(shell pkg-config --libs yyjson)
+else # use the copy that comes with holdfast. Without forced inlining, it compiles several times faster.
+JSON_FLAGS = -I"$(HOLDFAST)/share/holdfast/yyjson" -Dyyjson_inline=inline
 JSON_OBJECT = yyjson.o
-JSON = -I"$(HOLDFAST)/share/holdfast/yyjson" yyjson.o
 endif
+COMPILE = $(CC) $(CFLAGS) -I"$(HOLDFAST)/include" $(JSON_FLAGS) -pthread -fPIC
+KAFKA = -lrdkafka $(shell pkg-config --libs msgpack-c 2>/dev/null || pkg-config --libs msgpack)
 
-all: order.so subscription.so handler.so produce consume
+all: provision.so handler.so produce consume
 
-.PHONY: all test
-test: order.so subscription.so
+.PHONY: all test unit
+test: test.so
 	sh test.sh
 
-%.so: %.c $(JSON_OBJECT)
-	$(CC) $(CFLAGS) $(INCLUDES) -shared -fPIC -o $@ $< $(JSON)
+unit: tools_test
+	./tools_test
 
-# The same handler as a program, for kind = exec.
-order: order.c $(JSON_OBJECT)
-	$(CC) $(CFLAGS) $(INCLUDES) -o $@ $< $(JSON)
+provision.so provision: provision.o tools.o ipam.o $(JSON_OBJECT)
+handler.so: handler.o $(JSON_OBJECT)
+# The handlers with other tools.
+test.so: provision.o subscription.o fake_tools.o $(JSON_OBJECT)
 
-produce: produce.c client.h
-	$(CC) $(CFLAGS) -o $@ $< -lrdkafka
+%.so:
+	$(COMPILE) -shared -o $@ $^ $(JSON)
 
-consume: consume.c client.h $(JSON_OBJECT)
-	$(CC) $(CFLAGS) -o $@ $< $(JSON) -lrdkafka
+# The same code as a program, for worker.NAME.command.
+provision:
+	$(COMPILE) -o $@ $^ $(JSON)
 
-# Without forced inlining, it compiles several times faster.
+tools_test: tools_test.o ipam.o $(JSON_OBJECT)
+	$(COMPILE) -o $@ $^ $(JSON) -lcmocka
+
+produce consume: %: %.o $(JSON_OBJECT)
+	$(COMPILE) -o $@ $^ $(JSON) $(KAFKA)
+
+%.o: %.c
+	$(COMPILE) -c $<
+
+tools.o tools_test.o ipam.o: ipam.h
+tools_test.o: tools.c
+
 yyjson.o:
-	$(CC) $(CFLAGS) -Dyyjson_inline=inline -fPIC -c "$(HOLDFAST)/share/holdfast/yyjson/yyjson.c"
+	$(COMPILE) -c "$(HOLDFAST)/share/holdfast/yyjson/yyjson.c"

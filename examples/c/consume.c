@@ -1,14 +1,13 @@
 /* Prints the results of the tasks NAME-1 to NAME-COUNT, and the rate at which they were executed.
  */
-#include <string.h>
-#include <yyjson.h>
+#include <holdfast/client.h>
 
-#include "client.h"
+enum { MAX_COUNT = 100000 };
 
 struct tally {
     const char *name;
     long count, succeeded, failed;
-    bool *ended; /* by task number, because an event can be delivered twice */
+    bool ended[MAX_COUNT + 1]; /* by task number, because an event can be delivered twice */
     int64_t first_ms, last_ms;
 };
 
@@ -16,7 +15,7 @@ struct tally {
 static long task_number(const struct tally *tally, const char *task_id)
 {
     size_t length = strlen(tally->name);
-    if (task_id == NULL || strncmp(task_id, tally->name, length) != 0 || task_id[length] != '-')
+    if (strncmp(task_id, tally->name, length) != 0 || task_id[length] != '-')
         return 0;
     char *end;
     long number = strtol(task_id + length + 1, &end, 10);
@@ -24,93 +23,59 @@ static long task_number(const struct tally *tally, const char *task_id)
 }
 
 /* A signal or cancellation can be rejected too, while its task goes on. */
-static bool rejects_submission(yyjson_val *event, const char *task_id)
+static bool ends_task(const struct hf_answer *answer)
 {
-    yyjson_val *request_id = yyjson_obj_get(yyjson_obj_get(event, "failure"), "request_id");
-    return yyjson_equals_str(yyjson_obj_get(event, "type"), "submission.rejected") &&
-           (yyjson_equals_str(request_id, task_id) ||
-            yyjson_equals_str(yyjson_obj_get(event, "record_type"), "submit"));
+    if (answer->kind == HF_RECORD_REJECTED)
+        return strcmp(answer->request_id, answer->task_id) == 0;
+    return answer->kind != HF_OTHER_EVENT;
 }
 
-static void print_result(yyjson_val *event, const char *task_id)
+static void count_answer(struct tally *tally, const struct hf_answer *answer)
 {
-    const char *type = yyjson_get_str(yyjson_obj_get(event, "type"));
-    const char *output = yyjson_get_str(yyjson_obj_get(event, "output"));
-    const char *fetch = yyjson_get_str(yyjson_obj_get(yyjson_obj_get(event, "omitted"), "fetch"));
-    if (fetch != NULL)
-        printf("%s: %s, too large for Kafka; run: %s\n", task_id, type, fetch);
-    else
-        printf("%s: %s\n", task_id, output != NULL ? output : type);
-}
-
-static void count_event(struct tally *tally, yyjson_val *event, int64_t at_ms)
-{
-    const char *task_id = yyjson_get_str(yyjson_obj_get(event, "task_id"));
-    yyjson_val *type = yyjson_obj_get(event, "type");
-    long number = task_number(tally, task_id);
+    long number = task_number(tally, answer->task_id);
     if (number == 0 || tally->ended[number])
         return;
-    if (at_ms < tally->first_ms)
-        tally->first_ms = at_ms;
-    if (at_ms > tally->last_ms)
-        tally->last_ms = at_ms;
-    if (yyjson_equals_str(type, "run.succeeded"))
-        tally->succeeded++;
-    else if (yyjson_equals_str(type, "run.failed") || yyjson_equals_str(type, "run.cancelled") ||
-             rejects_submission(event, task_id))
-        tally->failed++;
-    else
+    int64_t at_ms = rd_kafka_message_timestamp(answer->message, NULL);
+    tally->first_ms = at_ms < tally->first_ms ? at_ms : tally->first_ms;
+    tally->last_ms = at_ms > tally->last_ms ? at_ms : tally->last_ms;
+    if (!ends_task(answer))
         return;
     tally->ended[number] = true;
-    print_result(event, task_id);
-}
-
-static rd_kafka_t *subscribe(const char *group)
-{
-    rd_kafka_conf_t *conf = rd_kafka_conf_new();
-    configure(conf, "group.id", group);
-    configure(conf, "isolation.level", "read_committed");
-    configure(conf, "auto.offset.reset", "earliest");
-    /* The tally is in memory, so each start reads everything. A service commits after processing.
-     */
-    configure(conf, "enable.auto.commit", "false");
-    rd_kafka_t *kafka = open_client(RD_KAFKA_CONSUMER, conf);
-    rd_kafka_poll_set_consumer(kafka);
-    rd_kafka_topic_partition_list_t *topics = rd_kafka_topic_partition_list_new(1);
-    rd_kafka_topic_partition_list_add(topics, "holdfast.results", RD_KAFKA_PARTITION_UA);
-    rd_kafka_resp_err_t error = rd_kafka_subscribe(kafka, topics);
-    rd_kafka_topic_partition_list_destroy(topics);
-    if (error)
-        die(rd_kafka_err2str(error));
-    return kafka;
+    bool succeeded = answer->kind == HF_TASK_SUCCEEDED;
+    ++*(succeeded ? &tally->succeeded : &tally->failed);
+    if (answer->fetch[0] != '\0')
+        printf("%s: too large for Kafka; run: %s\n", answer->task_id, answer->fetch);
+    else
+        printf("%s: %s\n", answer->task_id,
+               succeeded ? hf_get_string(answer, answer->body, "") : answer->type);
 }
 
 int main(int argc, char **argv)
 {
-    if (argc != 3)
-        die("usage: consume NAME COUNT");
-    struct tally tally = {
-        .name = argv[1], .count = number_argument(argv[2]), .first_ms = INT64_MAX};
-    tally.ended = calloc((size_t)tally.count + 1, sizeof *tally.ended);
-    if (tally.ended == NULL)
-        die("out of memory");
+    static struct tally tally = {.first_ms = INT64_MAX};
+    char error[512] = "usage: BROKER=HOST:PORT consume NAME COUNT, with a COUNT of up to 100000";
+    tally.count = argc == 3 ? strtol(argv[2], NULL, 10) : 0;
+    /* The tally is in memory, so each start reads everything. A service would set a group. */
+    struct hf_client_options options = {.brokers = getenv("BROKER")};
+    bool valid = tally.count > 0 && tally.count <= MAX_COUNT;
+    struct hf_client *client = valid ? hf_client_open(&options, error, sizeof error) : NULL;
+    if (client == NULL) {
+        (void)fprintf(stderr, "%s\n", error);
+        return EXIT_FAILURE;
+    }
+    tally.name = argv[1];
     (void)setvbuf(stdout, NULL, _IOLBF, 0); /* a pipe also gets each result at once */
-    rd_kafka_t *kafka = subscribe(tally.name);
     while (tally.succeeded + tally.failed < tally.count) {
-        rd_kafka_message_t *message = rd_kafka_consumer_poll(kafka, 1000);
-        if (message == NULL)
-            continue;
-        if (message->err)
-            die(rd_kafka_message_errstr(message));
-        yyjson_doc *event = yyjson_read(message->payload, message->len, 0);
-        count_event(&tally, yyjson_doc_get_root(event), rd_kafka_message_timestamp(message, NULL));
-        yyjson_doc_free(event);
-        rd_kafka_message_destroy(message);
+        const struct hf_answer *answer = hf_client_read(client, 1000);
+        if (hf_client_error(client) != NULL) {
+            (void)fprintf(stderr, "%s\n", hf_client_error(client));
+            return EXIT_FAILURE;
+        }
+        if (answer != NULL)
+            count_answer(&tally, answer);
     }
     printf("%ld succeeded, %ld failed, %.1f per second\n", tally.succeeded, tally.failed,
            1000.0 * (double)tally.count / (double)(tally.last_ms - tally.first_ms + 1));
-    rd_kafka_consumer_close(kafka);
-    rd_kafka_destroy(kafka);
-    free(tally.ended);
+    hf_client_close(client);
     return tally.failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

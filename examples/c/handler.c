@@ -1,5 +1,6 @@
-/* The handler `invoice`: renders an invoice in a step, and calls a tool to send it. */
-#include <holdfast/flow.h>
+/* The handler `invoice`: renders an invoice in a step, and calls the tool `send`. */
+#include <holdfast/worker.h>
+#include <sys/stat.h>
 #include <time.h>
 
 enum { MAX_WORK_MS = 60000 };
@@ -24,5 +25,14 @@ static void invoice(struct hf *f)
     if (hf_need(f, hf_call(f, "deliver", "send", request, NULL)))
         hf_succeed(f, rendered->value);
 }
-
 HF_HANDLER(invoice);
+
+/* Names a file after the run, which sends one invoice, so a resend creates no second file. */
+static void send_invoice(struct hf_op *op)
+{
+    (void)mkdir("sent", 0777);
+    const char *path = hf_format(op, "sent/%s", op->run_id);
+    if (yyjson_val_write_file(path, op->request, 0, NULL, NULL))
+        hf_done(op, NULL);
+}
+HF_TOOL(send_invoice, .name = "send", .capability = HF_IDEMPOTENCY_KEY, .retention = "24h");

@@ -1,6 +1,6 @@
 /* Charges a subscription once a month for a year. After a declined charge, the customer has a week
  * to update the card. */
-#include <holdfast/flow.h>
+#include <holdfast/worker.h>
 
 #define DAY_MS INT64_C(86400000)
 

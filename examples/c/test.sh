@@ -1,12 +1,12 @@
 #!/bin/sh
-# Runs the handlers on a real pod with the tools of tool.sh, and compares their effects with the expected ones.
+# Runs the handlers on a real pod with the tools of fake_tools.c, and compares their effects with the expected ones.
 set -eu
 dir=$(mktemp -d)
 chmod 755 "$dir"
 : >effects.log
-holdfast up --dir "$dir/stack" --config order.conf >"$dir/up.log" 2>&1 &
+holdfast up --dir "$dir/stack" --config test.conf >"$dir/up.log" 2>&1 &
 up=$!
-trap 'kill $up 2>/dev/null && wait $up; rm -rf "$dir"' EXIT
+trap 'kill $up 2>/dev/null && wait $up; rm -rf "$dir" refuse-*' EXIT
 trap 'exit 1' INT TERM
 until [ -f "$dir/stack/stack.json" ]; do
     kill -0 $up 2>/dev/null || { cat "$dir/up.log" "$dir"/stack/p1.log; exit 1; }
@@ -14,15 +14,14 @@ until [ -f "$dir/stack/stack.json" ]; do
 done
 export HOLDFAST_CONFIG="$dir/stack/holdfast.conf"
 
-# start TASK TOOL_THAT_REFUSES WAIT_MS [TOOL_THAT_STALLS]
+# start TASK HANDLER TOOL_THAT_REFUSES [WAIT_MS]
 start() {
-    order="{\"id\": \"$1\", \"refuse\": \"$2\", \"stall\": \"${4:-nothing}\"}"
-    holdfast submit --task "$1" --handler order \
-        --input "{\"order\": $order, \"wait_ms\": $3, \"items\": [$order]}" >/dev/null
+    : >"refuse-$3-$1"
+    holdfast submit --task "$1" --handler "$2" --input "{\"host\": \"$1\", \"wait_ms\": ${4:-60000}}" >/dev/null
 }
 
 effects() {
-    grep -F "\"$1\"" effects.log | cut -d ' ' -f 1 | paste -s -d ' ' -
+    sed -n "s/ $1\$//p" effects.log | paste -s -d ' ' -
 }
 
 # reach TASK EFFECTS: waits up to a minute for exactly these effects, in this order.
@@ -39,37 +38,33 @@ expect() {
     holdfast wait "$1" --timeout 60 >/dev/null 2>&1 && status=0 || status=$?
     [ "$status" = "$2" ] || { echo "FAILED $1: holdfast wait exited with $status"; holdfast show "$1"; exit 1; }
     reach "$1" "$3"
-    echo "ok $1: $3"
+    echo "ok $1: ${3:-no effects}"
 }
 
-start approved nothing 60000
-start declined charge 60000
-start unanswered nothing 100
-start cancelled nothing 60000
-start unlabelled label 60000
-start interrupted nothing 60000 label
-start unshipped ship 60000
-for task in approved unlabelled interrupted unshipped; do
-    reach $task "reserve charge"
-    holdfast signal $task approved >/dev/null
+start booted provision nothing
+start full provision allocate
+start unnamed provision add_name
+start silent provision nothing 100
+start cancelled provision nothing
+start inactive provision activate
+for task in booted inactive; do
+    reach $task "allocate add_name"
+    holdfast signal $task booted >/dev/null
 done
-reach cancelled "reserve charge"
+reach cancelled "allocate add_name"
 holdfast cancel cancelled >/dev/null
-reach interrupted "reserve charge label"
-holdfast cancel interrupted >/dev/null
 
-# No order is both shipped and refunded.
-expect approved 0 "reserve charge label ship"
-expect declined 1 "reserve release"
-expect unanswered 1 "reserve charge refund release"
-expect cancelled 1 "reserve charge refund release"
-expect unlabelled 1 "reserve charge refund release"
-expect interrupted 1 "reserve charge label refund release"
-expect unshipped 1 "reserve charge label refund release"
+# Only a host that is in service keeps its address.
+expect booted 0 "allocate add_name activate"
+expect full 1 ""
+expect unnamed 1 "allocate release"
+expect silent 1 "allocate add_name remove_name release"
+expect cancelled 1 "allocate add_name remove_name release"
+expect inactive 1 "allocate add_name remove_name release"
 
 # subscribe TASK TOOL_THAT_REFUSES FIRST_EFFECT WAITS_TO_SKIP
 subscribe() {
-    holdfast submit --task "$1" --handler subscription --input "{\"id\": \"$1\", \"refuse\": \"$2\"}" >/dev/null
+    start "$1" subscription "$2"
     reach "$1" "$3"
     for _ in $(seq "$4"); do
         holdfast signal "$1" holdfast.skip >/dev/null

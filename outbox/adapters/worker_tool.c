@@ -132,7 +132,7 @@ static const char *unfit(const struct invocation *in)
             d->arena,
             "the call was planned with capability %.*s, which this build does not declare",
             SPAN_ARG(d->claim.capability));
-    if (d->declared->absent_is_final_after_ms > 0 && worker_is_connected(&in->call))
+    if (d->declared->absent_is_final_after_ms > 0 && !worker_can_be_killed(&in->call))
         return "the call was planned with absent_is_final_after_ms, which needs a worker that the "
                "pod can kill";
     return NULL;
@@ -211,6 +211,7 @@ static void on_begin(struct worker_call *call)
     json_put_integer(b, o, "epoch", c->epoch);
     json_put_integer(b, o, "attempt", c->attempt);
     json_put_text(b, o, "traceparent", c->traceparent);
+    json_put_integer(b, o, "timeout_ms", d->declared->timeout_ms);
     json_put_integer(b, o, "retention_ms", d->declared->retention_ms);
     json_put_integer(b, o, "max_response_bytes", d->declared->max_response_bytes);
     json_put_integer(b, o, "max_attempts",

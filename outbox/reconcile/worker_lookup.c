@@ -9,6 +9,7 @@ struct lookup {
     struct worker_call call; /* first, so that a call converts to its lookup */
     struct question *q;      /* its arena holds this struct */
     int64_t started_us;
+    bool crashed; /* it was the only call of a worker that ended */
 };
 
 static void finish(struct lookup *l, const char *fault, const char *detail, struct span output)
@@ -23,6 +24,8 @@ static void finish(struct lookup *l, const char *fault, const char *detail, stru
                                                          .took_us = clock_mono_us() - l->started_us,
                                                          .exit_code = -1},
                                q->arena);
+    if (l->crashed) /* for record_query() */
+        q->evidence = evidence_with(q->evidence, "crashed", SPAN_LIT("yes"), q->arena);
     worker_finish(&l->call);
     CHECK(queue_force_push(outbox->mcp_answered, q));
     reconcile_wake(outbox);
@@ -50,6 +53,7 @@ static void on_begin(struct worker_call *call)
     json_put_text(b, o, "traceparent", row->traceparent);
     json_put_integer(b, o, "epoch", row->epoch);
     json_put_integer(b, o, "attempt", row->attempt);
+    json_put_integer(b, o, "timeout_ms", q->declared->timeout_ms);
     worker_send(call, "lookup", json_build(b, o));
 }
 
@@ -102,7 +106,9 @@ static void on_tick(struct worker_call *call, int64_t now_us)
 
 static void on_lost(struct worker_call *call, const struct worker_loss *loss)
 {
-    finish((struct lookup *)call, "worker_lost", loss->detail, SPAN_NULL);
+    struct lookup *l = (struct lookup *)call;
+    l->crashed = loss->delivered && !loss->alive && loss->calls == 1;
+    finish(l, "worker_lost", loss->detail, SPAN_NULL);
 }
 
 static const struct worker_call_ops ops = {on_begin, on_message, on_tick, on_lost};

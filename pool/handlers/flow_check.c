@@ -12,12 +12,12 @@
 #include "base/environment.h"
 #include "base/shell.h"
 #include "base/supervisor.h"
-#include "pool/handlers/library.h"
 #include "pool/handlers/runner_int.h"
 #include "pool/run/give_back_int.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/journal.h"
 #include "sdk/c/include/holdfast/plugin.h"
+#include "worker/library.h"
 
 #define ANSWER_SECONDS 60
 #define ANSWER_US (ANSWER_SECONDS * CLOCK_SECOND)

@@ -11,9 +11,9 @@
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
-#include "pool/handlers/library.h"
 #include "pool/handlers/plugin_int.h"
 #include "pool/handlers/runner_int.h"
+#include "worker/library.h"
 
 /* A plugin that polls should_stop() needs a moment to return. */
 #define OVERDUE_AFTER_US CLOCK_SECOND
@@ -124,23 +124,15 @@ static void run_step(void *opaque, struct session *s)
 }
 
 /* Returns an error message or NULL. */
-static const char *load(struct plugin *all, size_t index, const struct config_handler *config)
+static const char *load(struct plugin *plugin, const struct config_handler *config)
 {
-    struct plugin *plugin = &all[index];
     const char *error = library_load(config->library, &plugin->library);
     if (error != NULL)
         return error;
     const struct holdfast_plugin *exports = plugin->library.exports;
-    size_t first = 0;
-    while (all[first].library.handle != plugin->library.handle)
-        first++;
-    const char *shared = first == index ? library_make_private(&plugin->library) : NULL;
+    const char *shared = library_make_private(&plugin->library);
     if (shared != NULL)
-        log_event(
-            LOG_WARN, "handler.library_not_copied", LOG_TEXT("handler", config->name),
-            LOG_TEXT("detail", shared),
-            LOG_TEXT("advice", "replace the file with mv or install; cp would crash the pod"));
-    plugin->library.digest = all[first].library.digest;
+        library_warn_shared(config->name, shared);
     c_locale_leave();
     error = exports->open ? exports->open(config->argument, &plugin->state) : NULL;
     (void)c_locale_enter();
@@ -157,7 +149,7 @@ static enum outcome plugin_open(struct pool *p)
         struct plugin *plugin = &p->plugins[i];
         if (config->kind != HANDLER_PLUGIN)
             continue;
-        const char *error = load(p->plugins, i, config);
+        const char *error = load(plugin, config);
         if (error != NULL) {
             log_event(LOG_ERROR, "handler.cannot_start", LOG_TEXT("handler", config->name),
                       LOG_TEXT("detail", error));

@@ -1,16 +1,18 @@
 """Every capability against every fault: the final state in the ledger, and the remote's own count of effects.
 
-    matrix.py --binary HOLDFAST_TEST [--only TEXT] [--keep]
+    matrix.py --binary HOLDFAST_TEST [--tools KIND]... [--only TEXT] [--keep]
     matrix.py --table       what is promised, as it stands in tests/README.md
 
 Real PostgreSQL and Kafka, pods of the product (with stop points), and tests/lib/remote.py, whose ledger is the judge of
 what was executed. Each cell is a tool of its own and one plan with one step; of the last fault, also a tool that
 compensates it, and what is looked at is that. A cell that may end unknown (capability none,
 a key whose retention has passed) must: one execution, or none where the request was lost, and a person decides.
+Each cell is played with a tool of kind http, and with a C function as a plugin and as a program; --tools selects some.
 The cells of MCP servers are in mcp_cells.py; their names begin with mcp-.
 The last line is JSON: cells, wrong, duplicate_effects. Exit: 0 all as promised, 1 not, 2 could not run.
 """
 import contextlib
+import glob
 import json
 import os
 import shutil
@@ -21,6 +23,7 @@ import tempfile
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, ROOT)
 from tests.effects import mcp_cells  # noqa: E402
+from tests.lib import c_tools  # noqa: E402
 from tests.lib.installation import Installation  # noqa: E402
 from tests.lib.options import Options  # noqa: E402
 from tests.lib.pod import Pod  # noqa: E402
@@ -31,6 +34,7 @@ CLAIM_TTL_MS = 25000
 TIMEOUT_MS = 4000  # long enough for a remote on a slow machine to be asked: only what hangs is to run into it
 UNDO_TIMEOUT_MS = 20000  # its run is cancelled while the remote is at work
 LIMIT_S = 150
+KINDS = ("http", *c_tools.FORMS)
 QUERY = {"query_url": "{remote}/effects/{{operation_id}}", "state_succeeded": "found", "absent_is_final_after_ms": 300}
 CAPABILITIES = {
     "none": ("/plain", {}),
@@ -59,8 +63,10 @@ FAULTS = {
 DONE, DOUBT = ("succeeded", 1), ("unknown", 1)
 
 
-def expected(capability, fault):
+def expected(capability, fault, kind="http"):
     """(status, executions); None: cannot happen."""
+    if kind == "plugin" and fault == "lost" and capability in ("query", "deterministic_id"):
+        return ("unknown", 0)  # a plugin cannot have absent_is_final_after_ms
     if (capability, fault) == ("safe_to_repeat", "undo"):
         return None  # the configuration refuses to compensate it
     if fault == "retention":
@@ -129,17 +135,19 @@ class BlackHole:
             one.close()
 
 
-def start_pod(house, name, text, stops=(), dispatches=True):
+def start_pod(house, name, text, tools, stops=(), dispatches=True):
+    """`tools` has the options of each tool."""
+    sections, environment = (http_sections(tools), {}) if house.tool_kind == "http" else c_sections(house, tools)
     path = os.path.join(house.folder, name)
     pod = Pod(name, f"{path}.log", f"{path}.stops")
     for point in stops:
         pod.hold(point)
-    config = house.config_file(f"{path}.conf", text, {"pod.name": name, "dispatch.enabled": str(dispatches).lower()})
-    return pod.launch([house.binary, "run", "--config", config])
+    config = house.config_file(f"{path}.conf", text + sections, {"pod.name": name, "dispatch.enabled": str(dispatches).lower()})
+    return pod.launch([house.binary, "run", "--config", config], environment)
 
 
-def with_quick_retries(house, binary):
-    house.binary = binary
+def with_quick_retries(house, binary, tool_kind):
+    house.binary, house.tool_kind = binary, tool_kind
     house.overrides = {"admin.listen": "", "dispatch.claim_ttl_ms": CLAIM_TTL_MS, "dispatch.interval_ms": 100,
                        "dispatch.retry_ms": 50, "dispatch.retry_max_ms": 300, "sweep.interval_ms": 200}
 
@@ -181,7 +189,8 @@ def looked_at(house, cells):
     return {tool_name(c): (undone if c[1] == "undo" else plain).get(tool_name(c)) for c in cells}
 
 
-def section(cell, url):
+def tools_of(cell, url):
+    """The options of its tools of kind http, by name."""
     members = CAPABILITIES[cell[0]][1]
     members = {"url": url + path_of(cell), "allow_private": "true", "timeout_ms": UNDO_TIMEOUT_MS if cell[1] == "undo" else TIMEOUT_MS,
                "connect_timeout_ms": 500 if cell[1] == "before" else TIMEOUT_MS} | members
@@ -189,15 +198,31 @@ def section(cell, url):
         members["retention_ms"] = CLAIM_TTL_MS + 500
     if cell[1] == "undo":
         members |= {"on_cancel": "compensate", "compensate_tool": undo_name(cell)}
-    lines = [f"{name} = {str(value).format(remote=url)}" for name, value in members.items()]
-    text = f"[tool.{tool_name(cell)}]\n" + "\n".join(lines) + "\n"
+    tools = {tool_name(cell): members}
     if cell[1] == "undo":
         path, members = CAPABILITIES[cell[0]]
-        members = {"url": f"{url}{path}/{undo_name(cell)}", "allow_private": "true", "timeout_ms": TIMEOUT_MS,
-                   "connect_timeout_ms": TIMEOUT_MS} | members
-        lines = [f"{name} = {str(value).format(remote=url)}" for name, value in members.items()]
-        text += f"[tool.{undo_name(cell)}]\n" + "\n".join(lines) + "\n"
-    return text
+        tools[undo_name(cell)] = {"url": f"{url}{path}/{undo_name(cell)}", "allow_private": "true", "timeout_ms": TIMEOUT_MS,
+                                  "connect_timeout_ms": TIMEOUT_MS} | members
+    return {tool: {name: str(value).format(remote=url) for name, value in members.items()} for tool, members in tools.items()}
+
+
+def http_sections(tools):
+    return "".join(f"[tool.{tool}]\n" + "".join(f"{name} = {value}\n" for name, value in members.items())
+                   for tool, members in tools.items())
+
+
+def c_sections(house, tools):
+    """The same tools as C functions: their sections, and the environment that gives them their URLs."""
+    if not tools:
+        return "", {}
+    of_http = {"url", "query_url", "allow_private", "connect_timeout_ms", "idempotency_header"}
+    left_out = of_http | ({"absent_is_final_after_ms"} if house.tool_kind == "plugin" else set())
+    options = {tool: {"kind": "worker"} | {name: value for name, value in members.items() if name not in left_out}
+               for tool, members in tools.items()}
+    urls = {tool: tuple(members[name].removesuffix("{operation_id}") for name in ("url", "query_url") if name in members)
+            for tool, members in tools.items()}
+    build = os.path.dirname(os.path.dirname(house.binary))
+    return c_tools.worker_section(build, house.tool_kind) + http_sections(options), c_tools.environment(house.tool_kind, urls)
 
 
 def of(cells, *faults):
@@ -219,17 +244,17 @@ def play(house, cells, closing):
         if FAULTS[cell[1]][0]:
             remote.ask("/_script", {"path": path_of(cell), "faults": [FAULTS[cell[1]][0]]})
 
-    def sections(chosen):
-        return "".join(section(cell, hole_url if cell[1] == "before" else remote.url) for cell in chosen)
+    def tools(chosen):
+        return {name: members for cell in chosen
+                for name, members in tools_of(cell, hole_url if cell[1] == "before" else remote.url).items()}
     point = "dispatch.after_response_before_record"
     # One pod plans and sends nothing; the others send, each what its fault is made for.
     sender = "[pool]\nenabled = false\n[ingest]\nenabled = false\n"
-    planner = "[relay]\nlanes = 2\n" + sections(cells)
-    pods = [start_pod(house, "pod-plain", sender + sections(others)),
-            start_pod(house, "pod-undo", sender + sections(undos)),
-            start_pod(house, "pod-kill", sender + sections(kills), [point]),
-            start_pod(house, "pod-late", sender + sections(lates), [point]),
-            start_pod(house, "pod-plan", planner, dispatches=False)]
+    pods = [start_pod(house, "pod-plain", sender, tools(others)),
+            start_pod(house, "pod-undo", sender, tools(undos)),
+            start_pod(house, "pod-kill", sender, tools(kills), [point]),
+            start_pod(house, "pod-late", sender, tools(lates), [point]),
+            start_pod(house, "pod-plan", "[relay]\nlanes = 2\n", tools(cells), dispatches=False)]
     for pod in pods:
         closing.callback(pod.kill)
     wait_until(lambda: all("pod.running" in open(pod.log, encoding="utf-8", errors="replace").read() for pod in pods), 60,
@@ -251,7 +276,7 @@ def play(house, cells, closing):
     closing.callback(second.close)
     wait_until(lambda: executed(kills) and (pods[2].reached(point) or not kills), LIMIT_S, "the effects of the pod to be killed")
     pods[2].kill()
-    pods.append(start_pod(house, "pod-after", sender + sections(kills)))
+    pods.append(start_pod(house, "pod-after", sender, tools(kills)))
     closing.callback(pods[-1].kill)
     wait_until(lambda: executed(lates) and (pods[3].reached(point) or not lates), LIMIT_S, "the effects of the pod that is late")
     expired = "SELECT count(DISTINCT operation_id) FROM holdfast.operation_evidence WHERE kind = 'expired' AND operation_id = ANY (%s)"
@@ -265,7 +290,7 @@ def play(house, cells, closing):
 
     def settled():
         rows = looked_at(house, cells)
-        return all(rows[tool_name(c)] and rows[tool_name(c)].status == expected(*c)[0] for c in cells)
+        return all(rows[tool_name(c)] and rows[tool_name(c)].status == expected(*c, house.tool_kind)[0] for c in cells)
     with contextlib.suppress(StackError):  # what is not as promised is judged, not waited for
         wait_until(settled, LIMIT_S, "the promised states")
     # What must stay in doubt must still be so when everything that could move it had its time.
@@ -290,11 +315,11 @@ def judge(house, cells, operations, counts):
             print(f"{cell[0]:17} {FAULTS[cell[1]][1]:40} was not registered")
             continue
         got = (row.status, counts.get(row.operation_id, 0))
-        good = got == expected(*cell)
+        good = got == expected(*cell, house.tool_kind)
         wrong += not good
-        duplicates += max(0, got[1] - max(1, expected(*cell)[1]))  # beyond those that the tool allows
+        duplicates += max(0, got[1] - max(1, expected(*cell, house.tool_kind)[1]))  # beyond those that the tool allows
         print(f"{cell[0]:17} {FAULTS[cell[1]][1]:40} {got[0]:13} {got[1]:7} {row.attempts:8} "
-              f"{row.attempts - row.attempts_not_sent:4}  {'yes' if good else 'NO: %s, %d' % expected(*cell)}")
+              f"{row.attempts - row.attempts_not_sent:4}  {'yes' if good else 'NO: %s, %d' % expected(*cell, house.tool_kind)}")
         if not good:
             print("".join(f"    {attempt} {kind} {detail}\n" for kind, attempt, detail in house.evidence(row.operation_id)))
     return wrong, duplicates
@@ -306,26 +331,31 @@ def main():
     what = arguments.add_mutually_exclusive_group(required=True)
     what.add_argument("--binary")
     what.add_argument("--table", action="store_true")
+    arguments.add_argument("--tools", action="append", choices=KINDS)
     arguments.add_argument("--only", default="")
     arguments.add_argument("--keep", action="store_true")
     options = arguments.parse_args()
     if options.table:
         print(table(), end="")
         return 0
+    kinds = options.tools or KINDS
     cells = [cell for cell in CELLS if options.only in tool_name(cell)]
-    of_mcp = [cell for cell in mcp_cells.http_cells() + mcp_cells.stdio_cells() if options.only in f"mcp-{cell.name}"]
+    of_mcp = [cell for cell in mcp_cells.http_cells() + mcp_cells.stdio_cells()
+              if options.only in f"mcp-{cell.name}" and "http" in kinds]
     folder = tempfile.mkdtemp(prefix="holdfast-effects-")
-    pods = []
     try:
-        with Postgres() as postgres, Kafka() as kafka, contextlib.ExitStack() as closing:
-            house = closing.enter_context(Installation(ROOT, postgres, kafka, folder, with_quick_retries, os.path.abspath(options.binary)))
+        with Postgres() as postgres, Kafka() as kafka:
             wrong = duplicates = 0
-            if cells:
-                operations, counts, pods = play(house, cells, closing)
-                wrong, duplicates = judge(house, cells, operations, counts)
-            if wrong:
-                print("".join(f"--- {pod.log}\n{pod.tail()}" for pod in pods))
-            closing.close()
+            for kind in kinds if cells else ():
+                print(f"--- tools: {kind}")
+                with contextlib.ExitStack() as closing:
+                    house = closing.enter_context(Installation(ROOT, postgres, kafka, os.path.join(folder, kind),
+                                                               with_quick_retries, os.path.abspath(options.binary), kind))
+                    operations, counts, pods = play(house, cells, closing)
+                    its_wrong, its_duplicates = judge(house, cells, operations, counts)
+                    if its_wrong:
+                        print("".join(f"--- {pod.log}\n{pod.tail()}" for pod in pods))
+                wrong, duplicates = wrong + its_wrong, duplicates + its_duplicates
             mcp_folder = os.path.join(folder, "mcp")
             with Installation(ROOT, postgres, kafka, mcp_folder) as site:
                 site.binary = os.path.abspath(options.binary)
@@ -333,13 +363,12 @@ def main():
             print(f"MCP: {len(of_mcp) - len(faulty)} of {len(of_mcp)} cells as promised", *faulty, sep="\n")
             wrong += len(faulty)
             duplicates += sum(max(0, executions - 1) for _, executions, _ in faulty)
-        print(json.dumps({"cells": len(cells) + len(of_mcp), "wrong": wrong, "duplicate_effects": duplicates}))
+        print(json.dumps({"cells": len(cells) * len(kinds) + len(of_mcp), "wrong": wrong, "duplicate_effects": duplicates}))
         return 1 if wrong or duplicates else 0
     except Exception as error:  # whatever stands in the way: the last line says so
-        for name in sorted(os.listdir(folder)):
-            if name.endswith(".log"):
-                with open(os.path.join(folder, name), encoding="utf-8", errors="replace") as log:
-                    print(f"--- {name}\n" + "".join(log.readlines()[-8:]))
+        for name in sorted(glob.glob("*/*.log", root_dir=folder)):
+            with open(os.path.join(folder, name), encoding="utf-8", errors="replace") as log:
+                print(f"--- {name}\n" + "".join(log.readlines()[-8:]))
         print(json.dumps({**nothing, "error": f"{type(error).__name__}: {error}"}))
         return 2
     finally:

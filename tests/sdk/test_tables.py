@@ -38,7 +38,7 @@ def test_an_sdk_declares_every_option(language, section, kind):
 
 
 def test_a_new_row_is_reported_and_reaches_every_sdk(tmp_path):
-    for folder in ("config", "sdk/go", "sdk/java/src", "sdk/python/src", "sdk/typescript/src", "scripts"):
+    for folder in ("config", "sdk/c", "sdk/go", "sdk/java/src", "sdk/python/src", "sdk/typescript/src", "scripts"):
         shutil.copytree(ROOT / folder, tmp_path / folder)
     (tmp_path / "tests").symlink_to(ROOT / "tests")
     with (tmp_path / "config/named.tbl.h").open("a") as table:
@@ -46,5 +46,5 @@ def test_a_new_row_is_reported_and_reaches_every_sdk(tmp_path):
     script = tmp_path / "scripts/sdk-tables"
     assert subprocess.run([script, "--check"], check=False).returncode == 1
     written = subprocess.check_output([script], text=True).split()[1::2]
-    assert [name.split("/")[1] for name in written] == ["go", "java", "python", "typescript"]
+    assert [name.split("/")[1] for name in written] == ["c", "go", "java", "python", "typescript"]
     assert all(re.search("nap_ms|napMs", (tmp_path / name).read_text()) for name in written)

@@ -95,6 +95,12 @@ static void probe_reach(const struct config_tool *tool, struct arena *arena, str
         tool_check_http(tool, "OPTIONS", tool->url, on_answer, p);
         return;
     }
+    if (tool->kind == TOOL_WORKER) {
+        p->what = "its worker (starts, declares the tool)";
+        p->tried = p->good = true;
+        text_add_str(&p->said, tool->worker);
+        return;
+    }
     p->what = "its program";
     struct child child = CHILD_NONE;
     int status = -1;
@@ -142,9 +148,15 @@ int command_tool_check(struct invocation *inv)
     if (cfg == NULL)
         return EXIT_CANNOT_RUN;
     const struct config_tool *tool = config_tool(cfg, name);
-    if (tool != NULL && tool->kind == TOOL_WORKER) {
-        say_error("test it with the SDK's test runner", "tool \"%s\" is a function of a worker",
-                  name);
+    struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena_new()};
+    if (tool == NULL || tool->kind == TOOL_WORKER) {
+        if (!session_add_workers(&a))
+            return EXIT_CANNOT_RUN;
+        tool = config_tool(a.cfg, name);
+    }
+    if (tool != NULL && config_tool_undeclared(tool)) {
+        say_error("test it with the SDK's test runner",
+                  "tool \"%s\" is a function of a worker that connects", name);
         return EXIT_CANNOT_RUN;
     }
     if (tool == NULL) {

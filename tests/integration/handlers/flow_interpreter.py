@@ -4,15 +4,38 @@ Of its releases, this has "patched" and "bad".
 """
 
 import asyncio
+import json
 import os
+import urllib.error
+import urllib.request
 from datetime import timedelta
 from pathlib import Path
 
 import holdfast
 
-RELEASE, STEPS, TOPIC = (os.environ[f"FLOW_{name}"] for name in ("RELEASE", "STEPS", "TOPIC"))
+RELEASE, STEPS, TOPIC, SERVICE = (os.environ[f"FLOW_{name}"] for name in ("RELEASE", "STEPS", "TOPIC", "SERVICE"))
+KEYED = {"capability": "idempotency_key", "retention": "24h", "timeout": "3s", "replays_errors": True}
 
 app = holdfast.App()
+
+
+def post(op, path, **request):
+    message = urllib.request.Request(SERVICE + path, json.dumps(request).encode(), {"Idempotency-Key": op.key})
+    try:
+        with urllib.request.urlopen(message, timeout=3) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        raise holdfast.Rejected(f"status {error.code}", replayed=True) from None
+
+
+@app.tool(**KEYED)
+def act_python(op: holdfast.Operation, task: str, name: str, outcome: str) -> dict:
+    return post(op, "/act", task=task, name=name, outcome=outcome)
+
+
+@app.tool(**KEYED)
+def undo_python(op: holdfast.Operation, task: str, name: str, outcome: str) -> dict:
+    return post(op, "/undo", task=task, name=name, outcome=outcome)
 
 
 def is_first_try(key):
@@ -45,8 +68,8 @@ class Interpreter:
 
     def call(self, name, node):
         request = {"task": self.task, "name": name, "outcome": node.get("outcome", "ok")}
-        options = {"undo": holdfast.Undo("undo", request)} if node.get("undo") else {}
-        return self.ctx.call(name, "act", request, **options)
+        options = {"undo": holdfast.Undo("undo_python", request)} if node.get("undo") else {}
+        return self.ctx.call(name, "act_python", request, **options)
 
     def child(self, name, node):
         return self.ctx.child(name, "python", {"task": f"{self.task}+{name}", "program": node["body"]})

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from confluent_kafka.admin import NewTopic
 
+from tests.lib import c_tools
 from tests.lib.stack import HOST
 
 SHORT_LEASE = "[lease]\nttl_ms = 6500\nheartbeat_ms = 1000\nheartbeat_timeout_ms = 2000\n"
@@ -77,14 +78,29 @@ def prepare(site, service):
     site.admin.create_topics([state])[state.topic].result(60)
 
 
-def configuration(site, service, lease=SHORT_LEASE):
+def function_tools(site, url):
+    text, site.environment = "", site.environment | {"FLOW_SERVICE": url}
+    for form in c_tools.FORMS:
+        urls = {f"{tool}_{form}": (f"{url}/{tool}",) for tool in ("act", "undo")}
+        site.environment |= c_tools.environment(form, urls)
+        text += c_tools.worker_section(site.build, form)
+        for name in urls:
+            text += f"[tool.{name}]\nkind = worker\ncapability = idempotency_key\nretention_ms = 24h\n"
+            text += "timeout_ms = 3000\nreplays_errors = true\n"
+    return text
+
+
+def configuration(site, service, lease=SHORT_LEASE, functions=False):
+    """With `functions`, the service is called by tools in C, and this sets the pods' environment for them."""
     text = f"[ingest]\nenabled = false\n[publish]\ntopics = {site.topic('news')}\n[pool]\nundo_delay_ms = 0\n"
     text += lease
     text += "[dispatch]\nclaim_ttl_ms = 6000\nretry_ms = 100\n[sweep]\ninterval_ms = 200\n"
     common = "retry_ms = 100\nretry_max_ms = 1000"
     text += f"[handler.plugin]\n{common}\nkind = plugin\nlibrary = {site.build}/tests/libflow_plugin.so\n"
     text += f"[handler.program]\n{common}\nkind = exec\nprocesses = 1\n"
-    text += f"command = {site.build}/tests/flow_program\nenv = FLOW_RELEASE FLOW_STEPS FLOW_TOPIC\n"
+    text += f"command = {site.build}/tests/flow_program\nenv = FLOW_RELEASE FLOW_STEPS FLOW_TOPIC FLOW_SERVICE\n"
+    if functions:
+        return text + function_tools(site, f"http://{HOST}:{service.server_port}")
     for tool in "act", "undo":
         text += f"[tool.{tool}]\nkind = http\nurl = http://{HOST}:{service.server_port}/{tool}\n"
         text += "allow_private = true\ncapability = idempotency_key\nretention_ms = 24h\ntimeout_ms = 3000\n"

@@ -1,4 +1,4 @@
-"""The saga of `holdfast init c` under faults, as a plugin and as a program. Both have the build's sanitizers."""
+"""The saga of plugins/order.c under faults, as a plugin and as a program. Both have the build's sanitizers."""
 
 import json
 import re
@@ -33,8 +33,8 @@ def start_pod(site, ingest=False):
     text = f"[ingest]\nenabled = {str(ingest).lower()}\n[publish]\ntopics = {site.topic('news')}\n"
     text += "[lease]\nttl_ms = 6500\nheartbeat_ms = 1000\nheartbeat_timeout_ms = 2000\n"
     handlers = {
-        "plugin": f"kind = plugin\nlibrary = {site.build}/examples/liborder_plugin.so",
-        "program": f"kind = exec\nprocesses = 1\ncommand = {site.build}/examples/order_program",
+        "plugin": f"kind = plugin\nlibrary = {site.build}/tests/liborder_plugin.so",
+        "program": f"kind = exec\nprocesses = 1\ncommand = {site.build}/tests/order_program",
         "cases": f"kind = plugin\nlibrary = {site.build}/tests/libflow_cases.so\nmask = /secret",
         "label": f"kind = command\ncommand = cd {site.folder} && . ./label.sh\nfinal_exits = 65",
     }
@@ -240,11 +240,13 @@ def compile_command(build, compiler, standard=23):
 @pytest.mark.parametrize(
     ("compiler", "standard"), [("gcc", 11), ("g++", 17), ("g++", 23), ("clang-22", 23), ("clang++-22", 23)]
 )
-def test_the_header_compiles_without_warnings(build, compiler, standard):
-    """Users compile it as part of their own programs, which may be written in an older standard."""
-    source = Path(__file__).parent / "plugins/flow_cases.c"
-    subprocess.run([*compile_command(build, compiler, standard), "-O1", "-c", source, "-o", "/dev/null"], check=True)
-    assert len(Path(ROOT, "examples/c/order.c").read_text().splitlines()) <= 30
+def test_the_headers_compile_without_warnings(build, compiler, standard):
+    """Users compile them as part of their own programs, which may be written in an older standard."""
+    for name, effort in ("flow", "-O1"), ("tool", "-fsyntax-only"), ("client", "-fsyntax-only"):
+        source = Path(__file__).parent / f"plugins/{name}_cases.c"
+        command = [*compile_command(build, compiler, standard), effort, "-c", source, "-o", "/dev/null"]
+        subprocess.run(command, check=True)
+    assert len(Path(ROOT, "examples/c/provision.c").read_text().splitlines()) <= 30
 
 
 def examples_of_the_reference():
@@ -269,6 +271,12 @@ def test_the_reference_has_an_example_of_each_function_that_compiles(build, comp
     subprocess.run(
         [*compile_command(build, compiler), *unused, "-fsyntax-only", "-"], input=source, text=True, check=True
     )
+
+
+@pytest.mark.parametrize("page", ["c-tools", "c-client"])
+def test_the_examples_of_the_other_headers_compile(build, page):
+    source = "".join(re.findall(r"```c\n(.*?)```", Path(ROOT, f"docs/reference/{page}.md").read_text(), re.S))
+    subprocess.run([*compile_command(build, "gcc"), "-fsyntax-only", "-"], input=source, text=True, check=True)
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,5 @@
 """Each generated program runs in C and in Python on the same pods, under the same script, and must do the same.
+Each language also has its own tools, which are functions that call one service.
 
 Three rules keep timing out of the comparison:
 
@@ -249,7 +250,8 @@ def start(site, service, release, lease=STALL_TOLERANT):
     # A diverged run waits for another build, which the SDK recognizes by its source files.
     app = Path(site.folder, "app.py")
     app.write_text(Path(__file__).with_name("flow_interpreter.py").read_text() + f"# {release}\n")
-    text = configuration(site, service, lease) + "[worker.app]\nenv = FLOW_RELEASE FLOW_STEPS FLOW_TOPIC\n"
+    text = configuration(site, service, lease, functions=True)
+    text += "[worker.app]\nenv = FLOW_RELEASE FLOW_STEPS FLOW_TOPIC FLOW_SERVICE\n"
     text += f"command = PYTHONPATH={ROOT}/sdk/python/src exec {sys.executable} -B -m holdfast {app}\n"
     return deploy(site, text, release)
 

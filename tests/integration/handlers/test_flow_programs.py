@@ -143,8 +143,8 @@ def operate(site, tasks):
     return [task for task in tasks if states[task.id][0] != "succeeded"]
 
 
-def run_programs(site, service, seeds):
-    text = configuration(site, service)
+def run_programs(site, service, seeds, tools):
+    text = configuration(site, service, functions=tools == "c")
     tasks, unfinished = [], []
     for number, (release, end) in enumerate(DEPLOYS):
         pod = deploy(site, text, release)
@@ -167,13 +167,18 @@ def run_programs(site, service, seeds):
 
 
 @pytest.mark.parametrize(
-    "seeds", ["0:19", pytest.param(os.environ.get("FLOW_SEEDS", "20:139"), marks=pytest.mark.full)]
+    ("seeds", "tools"),
+    [
+        ("0:19", "http"),
+        pytest.param(os.environ.get("FLOW_SEEDS", "20:79"), "http", marks=pytest.mark.full),
+        pytest.param(os.environ.get("FLOW_SEEDS", "80:139"), "c", marks=pytest.mark.full),
+    ],
 )
-def test_nothing_is_doubled_or_lost(new_site, tmp_path, seeds):
+def test_nothing_is_doubled_or_lost(new_site, tmp_path, seeds, tools):
     first, last = map(int, seeds.split(":"))
     with new_site(tmp_path, log_level="info") as site, Service() as service:
         prepare(site, service)
-        tasks, messages, violations = run_programs(site, service, range(first, last + 1))
+        tasks, messages, violations = run_programs(site, service, range(first, last + 1), tools)
         print(sum((task.retries for task in tasks), collections.Counter()), f"{service.serial} effects")
         assert violations == []
         assert service.surplus_undos == []

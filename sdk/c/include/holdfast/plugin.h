@@ -5,6 +5,8 @@
 #define HOLDFAST_PLUGIN_H
 
 #include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -41,6 +43,29 @@ struct holdfast_plugin {
 };
 
 extern __attribute__((visibility("default"))) const struct holdfast_plugin holdfast_plugin;
+
+/* The rest is the interface of worker.NAME.library, which holdfast/worker.h implements. */
+
+/* Valid until serve() returns. Later releases may append members. */
+struct holdfast_host {
+    int input, output;    /* for the messages of sdk/worker-protocol.md; do not close them */
+    const char *argument; /* worker.NAME.argument */
+    const char *build;    /* for the hello */
+    bool serves;          /* false if a command only reads the declarations */
+    /* Optional. A thread that executes calls does so within run(argument), and names each call
+     * before it, and 0 after it. The pod can then blame that call for a crash. */
+    void (*guard)(const struct holdfast_host *host, void (*run)(void *), void *argument);
+    void (*executing)(uint64_t id, const char *tool, const char *operation_id);
+};
+
+struct holdfast_worker {
+    unsigned abi; /* HOLDFAST_PLUGIN_ABI */
+    /* Called on a thread of its own, with all signals blocked. Returns once the input has ended and
+     * no call executes. Sets `error` to a message, or to "". */
+    void (*serve)(const struct holdfast_host *host, char *error, size_t error_size);
+};
+
+extern __attribute__((visibility("default"))) const struct holdfast_worker holdfast_worker;
 
 #ifdef __cplusplus
 }

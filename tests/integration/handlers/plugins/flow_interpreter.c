@@ -1,7 +1,8 @@
 /* Executes the program in its input; see flow_programs.py. It is built for both versions of flow.h.
  * FLOW_RELEASE stands for the deployed code: "patched" has guarded calls, and "bad" changes the
  * past of every run. "undos" gives every call an undo, and "repriced" also changes its request.
- * "crashes" aborts. Steps append to the file FLOW_STEPS. */
+ * "crashes" aborts. Steps append to the file FLOW_STEPS. With FLOW_SERVICE, the tools are
+ * functions, whose names end with that of the handler. */
 #include <holdfast/flow.h>
 
 #include <fcntl.h>
@@ -88,6 +89,12 @@ static bool has_operation(struct hf *f, const char *name)
     return false;
 }
 
+static const char *tool_named(struct hf *f, const char *name)
+{
+    const char *handler = hf_get_string(f, f->context, "/handler");
+    return getenv("FLOW_SERVICE") != NULL ? hf_format(f, "%s_%s", name, handler) : name;
+}
+
 static struct hf_action *call(struct run *run, const char *name, const char *outcome, bool undo)
 {
     struct hf *f = run->f;
@@ -98,7 +105,7 @@ static struct hf_action *call(struct run *run, const char *name, const char *out
     undo |= is_release("undos") || is_release("repriced");
     yyjson_val *request =
         hf_json(f, "{'task': %s, 'name': %s, 'outcome': %s}", run->task, name, outcome);
-    return hf_call(f, name, "act", request, undo ? "undo" : NULL);
+    return hf_call(f, name, tool_named(f, "act"), request, undo ? tool_named(f, "undo") : NULL);
 }
 
 static struct hf_action *call_of(struct run *run, yyjson_val *node, const char *name)

@@ -2,7 +2,7 @@
  *
  * The pages are replaced after the load. Loading a copy of the file instead would need a writable
  * folder, or would change the path that $ORIGIN and dladdr() depend on. */
-#include "pool/handlers/library.h"
+#include "worker/library.h"
 
 #include <dlfcn.h>
 #include <errno.h>
@@ -19,6 +19,8 @@
 #include <unistd.h>
 
 #include "base/c_locale.h"
+#include "base/log.h"
+#include "base/memory.h"
 #include "base/text.h"
 #include "sdk/c/include/holdfast/plugin.h"
 
@@ -51,6 +53,7 @@ const char *library_load(const char *path, struct library *ret)
         return dlerror();
     ret->started_threads = count_threads() > threads;
     ret->exports = dlsym(ret->handle, "holdfast_plugin");
+    ret->worker = dlsym(ret->handle, "holdfast_worker");
     if (ret->exports == NULL)
         return "the library does not export holdfast_plugin";
     if (ret->exports->abi != HOLDFAST_PLUGIN_ABI)
@@ -131,7 +134,7 @@ static const char *replace_mappings(const char *path)
     return error;
 }
 
-const char *library_make_private(struct library *library)
+static const char *copy_files(struct library *library)
 {
     struct link_map *first = NULL;
     char folder[PATH_MAX], path[PATH_MAX];
@@ -150,4 +153,26 @@ const char *library_make_private(struct library *library)
     }
     library->digest = digest_bytes(text_span(&digests));
     return error;
+}
+
+const char *library_make_private(struct library *library)
+{
+    static struct library *seen;
+    static size_t seen_n;
+    for (size_t i = 0; i < seen_n; i++)
+        if (seen[i].handle == library->handle) {
+            library->digest = seen[i].digest;
+            return NULL;
+        }
+    const char *error = copy_files(library);
+    seen = memory_resize(seen, seen_n + 1, sizeof(*seen));
+    seen[seen_n++] = *library;
+    return error;
+}
+
+void library_warn_shared(const char *name, const char *why)
+{
+    log_event(LOG_WARN, "handler.library_not_copied", LOG_TEXT("handler", name),
+              LOG_TEXT("detail", why),
+              LOG_TEXT("advice", "replace the file with mv or install; cp would crash the pod"));
 }
