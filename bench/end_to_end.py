@@ -29,12 +29,14 @@ SHARES = {"low": 0.04, "middle": 0.18, "high": 0.36}
 TITLES = {
     "holdfast": "holdfast, each result exactly once",
     "at-least-once": "holdfast with `relay.mode = at_least_once`",
+    "c": "holdfast with the handlers and tools in a C plugin",
     "restate": f"Restate {restate.VERSION}; a crash can repeat a result",
 }
 # Relative to Restate: the highest median and CPU time, and the lowest rate of the backlog.
 TARGETS = {
     "holdfast": {"middle": 1.5, "cpu": 1.3, "backlog": 1.0},
     "at-least-once": {"middle": 1.0, "cpu": 0.9, "backlog": 1.0},
+    "c": {"backlog": 2.0},
 }
 SAGA_TARGET = 0.9  # of the same system's rate of plain calls
 Figures = dict[str, float]
@@ -71,8 +73,11 @@ def restate_system(stack: Any, tool_url: str = "") -> Iterator[systems.System]:
 @contextlib.contextmanager
 def started(name: str, stack: Any, options: argparse.Namespace) -> Iterator[systems.System]:
     sdk = effects.ROOT / "sdk/typescript/dist/index.js"
+    in_c = {"worker.app.library": str(systems.PROGRAMS / "libeffects_worker.so")}
     settings = {
-        "worker.app.command": f"exec node {effects.ROOT}/bench/sdk/effects_app.mjs {sdk}",
+        **(
+            in_c if name == "c" else {"worker.app.command": f"exec node {effects.ROOT}/bench/sdk/effects_app.mjs {sdk}"}
+        ),
         "topics.partitions": str(PARTITIONS),
         "relay.mode": "at_least_once" if name == "at-least-once" else "exactly_once",
     }
