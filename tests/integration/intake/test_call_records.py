@@ -1,8 +1,13 @@
 """A record of type `call` makes one call, by every way of sending it."""
 
 import json
+import re
+import shlex
+from pathlib import Path
 
 import pytest
+
+from tests.lib.stack import ROOT
 
 CONFIG = """\
 [source.requests]
@@ -147,3 +152,21 @@ def test_enqueue_sends_the_same_call_as_a_record(site):
     events(site, "from-sql", "submission.duplicate")
     with pytest.raises(Exception, match='no pod has declared the tool "ecko"'):
         site.db.one("SELECT @iface@.enqueue(tool => 'ecko')")
+
+
+def test_the_manual_shows_a_call_and_its_resolution(new_site, tmp_path):
+    page = Path(ROOT, "docs/guides/calls.md").read_text(encoding="utf-8")
+    with new_site(tmp_path) as site:
+        service = site.remote()
+        service.script("/messages", "close_after")
+        section = re.search(r"```ini\n(.*?)```", page, re.S)[1].replace("https://sms.example", service.url)
+        site.start_pod(section + "allow_private = true\n", SMS_TOKEN="secret")
+        site.produce("tasks", "sms-7", json.loads(re.search(r"echo '(.*?)'", page)[1]))
+        operation = events(site, "sms-7", "operation.needs_decision")[-1]["operation"]["operation_id"]
+        revision = site.db.one("SELECT revision FROM @schema@.tool_operations")
+        command = re.search(r"holdfast (op resolve .*--succeeded.*)", page)[1]
+        command = command.replace("OPERATION", operation).replace("--revision N", f"--revision {revision}")
+        site.cli(*shlex.split(command), config=site.write_config("", "operator", site.boss_dsn))
+        answer = json.loads(re.search(r"```json\n(.*?)```", page, re.S)[1])
+        assert answer.items() <= events(site, "sms-7", "run.succeeded")[-1].items()
+        assert service.ledger()["requests"] == 1

@@ -30,6 +30,8 @@ const retried = await client.retry(task.taskId, { allowAfterHook: true });
 await client.signal(task.taskId, "go");
 assert.equal((await result(retried)).at(-1), "hi");
 
+assert.equal(await result(client.call("epoch")), 1);
+
 async function readTwo() {
   const types = [];
   for await (const event of client.events({ group: `g-${task.taskId}`, taskId: "once" })) {

@@ -46,6 +46,12 @@ def test_a_wait_follows_the_callers_own_request_id(cluster):
         assert cluster.client.submit("square", {"n": 4}, task_id="named", request_id="r1").result(PATIENCE) == 16
 
 
+def test_a_call_returns_the_result_of_a_function_tool(cluster):
+    assert cluster.client.call("epoch").result(PATIENCE) == 1
+    with pytest.raises(holdfast.TaskFailed, match="rejected.*epoc"):
+        cluster.client.call("epoc", {"n": 1}).result(PATIENCE)
+
+
 def test_a_rejected_submission_can_be_corrected(cluster):
     with pytest.raises(holdfast.TaskFailed, match="rejected.*priority"):
         cluster.client.submit("square", task_id="typo", priority=5000).result(PATIENCE)

@@ -138,6 +138,12 @@ func TestSignalsAndCancellation(t *testing.T) {
 	}
 }
 
+func TestACallReturnsTheResultOfItsTool(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	call := must(client.Call[string](ctx, c, "pay", map[string]string{"card": "visa"}))
+	equal(t, must(call.Result(ctx))[:4], "visa")
+}
+
 func TestRetry(t *testing.T) {
 	ctx, c := connect(t, client.Config{})
 	first := must(client.Submit(ctx, c, secondTime, none{}))

@@ -74,6 +74,12 @@ class ClientTest {
     }
 
     @Test
+    void aCallReturnsTheResultOfItsTool() throws Exception {
+        var text = Tool.of("text", String.class, String.class);
+        assertEquals("hello", CLIENT.call(text, "hello").result(PATIENCE));
+    }
+
+    @Test
     void valuesArriveExactly() throws Exception {
         // MessagePack results carry a long decimal as a string, and a short one as a float.
         var sent = new Shop.Exact(
