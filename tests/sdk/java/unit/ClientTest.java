@@ -10,6 +10,7 @@ import apps.Shop;
 import holdfast.HoldfastException;
 import holdfast.NoReplyException;
 import holdfast.TaskFailedException;
+import holdfast.Tool;
 import holdfast.client.ApiException;
 import holdfast.client.Approval;
 import holdfast.client.Client;
