@@ -376,6 +376,11 @@ static bool awaits_calls(void *outbox)
     return outbox_awaits_calls(outbox);
 }
 
+static bool is_calling(void *outbox, struct uuid run_id)
+{
+    return outbox_is_calling(outbox, run_id);
+}
+
 static void run_updated(void *pool, const struct fence_update *update)
 {
     pool_run_updated(pool, update);
@@ -425,7 +430,7 @@ static bool start_rooms(struct pod *pod)
                                  ? &(struct pool_told){outbox, events_committed, starts_committed,
                                                        intents_committed, outbox_dispatcher(outbox),
                                                        reserve_call, unreserve_call, send_call,
-                                                       awaits_calls}
+                                                       awaits_calls, is_calling}
                                  : NULL,
                              &pool);
     if (outcome != OUTCOME_OK) {

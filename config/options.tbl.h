@@ -78,14 +78,15 @@ OPTION(lease, takeover_grace_ms, INT, "750", 0, 600000, "ms", 0,
 OPTION(pool, enabled, BOOL, "true", 0, 0, "", 0, "Execute runs on this pod")
 OPTION(pool, workers, INT, "4", 1, 256, "", 0, "Threads that evaluate plans and decisions. Handlers do not occupy them")
 OPTION(pool, queue, INT, "2048", 1, 1000000, "", 0, "Kafka records that may wait in the pod to be submitted to the database. When this many wait, the pod pauses reading")
-OPTION(pool, max_running, INT, "1000", 1, 100000, "", 0, "Maximum number of runs leased by this pod")
+OPTION(pool, max_running, INT, "2000", 1, 100000, "", 0,
+       "Maximum number of runs leased by this pod. Keep it above dispatch.max_in_flight, or runs park while their calls are in flight")
 OPTION(pool, max_context_bytes, INT, "268435456", 1, 1000000000000, "bytes", 0,
        "Combined size of the run contexts at which this pod stops leasing further runs. The last batch can exceed it. The default shrinks under a [memory limit](limits.md#pod-memory) below 4 GiB")
 OPTION(pool, grace_ms, INT, "10000", 0, 3600000, "ms", 0,
        "Time that invocations have to finish after SIGTERM, before their runs are released")
 OPTION(pool, lease_on_submit, BOOL, "true", 0, 0, "", 0, "Start a new task in the transaction that stores it, if its handler has a free slot and no queue")
 OPTION(pool, live_ms, INT, "1000", 0, 60000, "ms", 0,
-       "Time for which a waiting run keeps its lease before it parks. 0: it parks at once, and its calls are claimed separately")
+       "Time for which a waiting run keeps its lease before it parks, unless this pod is making its call. 0: it parks at once, and its calls are claimed separately")
 OPTION(pool, undo_delay_ms, INT, "30000", 0, 3600000, "ms", 0,
        "Time that a task's undos wait after a step was interrupted, so that its request cannot arrive after them")
 OPTION(pool, batch, INT, "256", 1, 1000, "", 0,

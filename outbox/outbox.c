@@ -116,6 +116,7 @@ static void outbox_free(struct outbox *outbox)
     lock_destroy(&outbox->wake_lock);
     lock_destroy(&outbox->room_lock);
     lock_destroy(&outbox->acks_lock);
+    calling_runs_destroy(&outbox->calling);
     free(outbox);
 }
 
@@ -139,6 +140,7 @@ enum outcome outbox_start(const struct config *config, struct broker *broker, bo
     lock_init(&outbox->wake_lock);
     lock_init(&outbox->room_lock);
     lock_init(&outbox->acks_lock);
+    calling_runs_init(&outbox->calling);
     name_things(outbox);
     if (embedded_broker && config->relay.enabled && config->relay.mode == RELAY_EXACTLY_ONCE) {
         return refuse(outbox, ret_reason,

@@ -83,6 +83,9 @@ void outbox_send_call(struct outbox *outbox, const struct worker_build *build,
     struct span owner, const struct ledger_claimed *claim,
                       int64_t asked_us);
 
+// Whether this pod has a call of the run that it has claimed and not yet recorded.
+bool outbox_is_calling(struct outbox *outbox, struct uuid run_id);
+
 // Receives the updates of runs that this process holds. Borrows `update`. NULL ends a batch of
 // results, whose tool slots are now free.
 typedef void outbox_run_updated(void *opaque, const struct fence_update *update);

@@ -14,6 +14,7 @@
 #include "broker/dead_sender.h"
 #include "config/config.h"
 #include "net/http_client.h"
+#include "outbox/dispatch/calling_runs_int.h"
 #include "outbox/outbox.h"
 
 struct claim_ack;
@@ -72,6 +73,7 @@ struct outbox {
     struct reconciler *reconciler; // lives on its thread
     pthread_t claim_thread, dispatch_thread, settle_thread, reconcile_thread;
     atomic_int_fast64_t in_flight; // claimed and not recorded yet
+    struct calling_runs calling;   // their runs
     struct lock room_lock;         // makes checking and reserving capacity one step
     atomic_int_fast64_t reserved;  // for claims that have been asked for
     atomic_bool backlog;           // the last look was cut off by its limit

@@ -43,6 +43,7 @@ struct pool_told {
     void (*send)(void *opaque, const struct worker_build *build, struct span owner,
                  const struct ledger_claimed *claim, int64_t asked_us);
     bool (*awaits_calls)(void *opaque); /* they extend the grace period. Thread: main */
+    bool (*is_calling)(void *opaque, struct uuid run_id); /* see outbox_is_calling() */
 };
 
 /* Starts all threads and returns at once; connections are made by the threads. `told` (NULL:

@@ -56,3 +56,8 @@ void outbox_send_call(struct outbox *outbox, const struct worker_build *build, s
 {
     claim_set_out(outbox, NULL, build, owner, claim, asked_us, true);
 }
+
+bool outbox_is_calling(struct outbox *outbox, struct uuid run_id)
+{
+    return calling_runs_has(&outbox->calling, run_id);
+}

@@ -83,6 +83,7 @@ struct dispatch *dispatch_new(struct outbox *outbox, struct tool *tool, struct s
     struct dispatch *d = copy_of(outbox, tool, owner, row, claimed_us);
     trace_call_begin(d);
     renewal_add(d);
+    calling_runs_add(&outbox->calling, d->claim.run_id);
     atomic_fetch_add(&outbox->in_flight, 1);
     if (tool != NULL) {
         atomic_fetch_add(&tool->first->in_flight, 1);
@@ -110,6 +111,7 @@ void dispatch_free(struct dispatch *d)
     }
     if (!d->is_copy) {
         renewal_remove(d);
+        calling_runs_remove(&d->outbox->calling, d->claim.run_id);
         atomic_fetch_sub(&d->outbox->in_flight, 1);
     }
     worker_acknowledge(&d->receipt);

@@ -197,6 +197,8 @@ struct span evidence_of_fault(const char *fault, const char *detail, struct aren
 // The same object with one more text member.
 struct span evidence_with(struct span evidence, const char *name, struct span value,
                           struct arena *arena);
+// The same object without the excerpt of the response. Its size and digest stay.
+struct span evidence_without_body(struct span evidence, struct arena *arena);
 // With a member that says what is left out, because the ledger does not take it: size and digest.
 struct span evidence_not_storable(struct span evidence, const char *name, struct span value,
                                   struct arena *arena);

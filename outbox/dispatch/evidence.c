@@ -97,6 +97,20 @@ struct span evidence_with(struct span evidence, const char *name, struct span va
         arena_printf(arena, "%.*s%.*s}", (int)evidence.n - 1, evidence.p, SPAN_ARG(more)));
 }
 
+struct span evidence_without_body(struct span evidence, struct arena *arena)
+{
+    const struct json_value *whole;
+    struct json_error error;
+    if (!json_parse(evidence, NULL, arena, &whole, &error))
+        return evidence;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *rest = json_new_object(b);
+    for (struct json_iter it = json_iter(whole); json_next(&it);)
+        if (!span_eq_text(it.key, "body"))
+            json_put(b, rest, it.key, json_new_copy(b, it.value));
+    return json_build(b, rest);
+}
+
 struct span evidence_not_storable(struct span evidence, const char *name, struct span value,
                                   struct arena *arena)
 {

@@ -52,6 +52,18 @@ static enum ledger_verb verb_of(enum verdict verdict)
     return LEDGER_UNKNOWN;
 }
 
+// A response that has become the result is not stored a second time.
+static struct span evidence_of(const struct dispatch *d)
+{
+    if (d->verdict != VERDICT_SUCCEEDED || span_is_null(d->result) ||
+        span_eq_text(d->result, "null") || omitted_is_result(d->result)) {
+        return d->evidence;
+    }
+    struct span evidence = evidence_without_body(d->evidence, d->arena);
+    return d->result_is_body ? evidence_with(evidence, "body_is_result", SPAN_LIT("yes"), d->arena)
+                             : evidence;
+}
+
 static struct ledger_record record_of(const struct dispatch *d)
 {
     return (struct ledger_record){
@@ -68,9 +80,7 @@ static struct ledger_record record_of(const struct dispatch *d)
         .retry_ms = d->retry_ms,
         .taken = d->taken,
         .poll_url = d->poll_url,
-        .evidence = {d->result_is_body
-                         ? evidence_with(d->evidence, "body_is_result", SPAN_LIT("yes"), d->arena)
-                         : d->evidence},
+        .evidence = {evidence_of(d)},
         .kept = {d->kept},
         .declaration = d->claim.declaration.text,
         .ends_run = d->claim.ends_run,
@@ -366,9 +376,7 @@ static void settle(struct settler *s, void *const *taken, size_t n)
         d->evidence = mask_evidence(s->outbox->config, tool, d->evidence, d->arena);
         d->kept = mask_result(s->outbox->config, tool, d->result, d->arena);
         // The database could restore neither a masked body nor an encrypted one.
-        d->result_is_body &= d->verdict == VERDICT_SUCCEEDED &&
-                             !mask_is_on(s->outbox->config, tool) &&
-                             !seal_is_on(fence_seal(s->lane));
+        d->result_is_body &= !mask_is_on(s->outbox->config, tool) && !seal_is_on(fence_seal(s->lane));
         enum ledger_verb verb = verb_of(d->verdict);
         groups[verb][group_n[verb]++] = d;
     }

@@ -19,6 +19,8 @@ enum {
     MAX_LEASE_BYTES = 16 << 20,
     /* An SDK with more open calls lists only this many, and relies on complete contexts. */
     MAX_WAITED = 1000,
+    /* In each scan, a full pod parks this share of its limit of runs. */
+    FULL_SHARE = 16,
 };
 
 /* Lock order: the session registry, then this module. */
@@ -196,7 +198,7 @@ void live_wait(struct live *l, struct session *s, const struct commit_request *r
     if (!s->deadline.is_null && s->deadline.us < end_us)
         end_us = s->deadline.us;
     bool woken = !span_is_null(r->woke_reason);
-    bool queued = has_queued_call(&r->decision);
+    bool queued = has_queued_call(&r->decision), for_calls = r->decision.wait_n > 0;
     arena_drop(&s->step); /* frees what `r` points to */
     {
         LOCK_SCOPE(&l->lock);
@@ -206,6 +208,7 @@ void live_wait(struct live *l, struct session *s, const struct commit_request *r
             if (!s->lacks_slot) /* otherwise the wait began before the commit */
                 s->live.since_us = clock_mono_us();
             s->live.queued = queued;
+            s->live.for_calls = for_calls;
             s->live.stale |= woken;
             watch(l, s);
             return;
@@ -382,6 +385,33 @@ static void request_update(struct scan *scan, struct session *s, struct arena *a
     };
 }
 
+/* Whether the result that the run waits for is on its way to this pod, or has just arrived. */
+static bool awaits_own_call(const struct live *l, const struct session *s)
+{
+    const struct pool_told *told = &l->pool->told;
+    return s->live.for_calls && !l->draining && told->is_calling != NULL &&
+           (s->live.stale || told->is_calling(told->opaque, s->run_id));
+}
+
+static void leave(struct live *l, struct scan *scan, struct session *s)
+{
+    set_mode(l, s, LIVE_BUSY);
+    s->queued = scan->leaving;
+    scan->leaving = s;
+}
+
+/* `longest` is linked by `queued`, and begins with the run that has waited longest. */
+static void make_room(struct live *l, struct scan *scan, struct session *longest)
+{
+    int64_t left = l->pace.max_running / FULL_SHARE + 1;
+    for (struct session *next; longest != NULL; longest = next) {
+        next = longest->queued;
+        longest->queued = NULL;
+        if (left-- > 0)
+            leave(l, scan, longest);
+    }
+}
+
 static struct scan scan_sessions(struct live *l, bool full, struct arena *arena)
 {
     size_t batch = (size_t)l->pool->cfg->pool.batch;
@@ -392,16 +422,20 @@ static struct scan scan_sessions(struct live *l, bool full, struct arena *arena)
     int64_t next_us = now_us + SCAN_US;
     struct wait_limits limits =
         l->draining ? (struct wait_limits){0} : pace_limits(&l->pace, full, now_us);
+    struct session *longest = NULL;
     for (struct session *s = l->first, *next; s != NULL; s = next) {
         struct live_state *state = &s->live;
         next = state->next;
         int64_t own_us = state->queued ? limits.queued_us : limits.other_us;
-        if (state->mode == LIVE_WAITING &&
-            (now_us - state->since_us >= own_us || session_stopped(s) > SESSION_DOUBT)) {
-            set_mode(l, s, LIVE_BUSY);
-            s->queued = scan.leaving;
-            scan.leaving = s;
+        bool overdue = state->mode == LIVE_WAITING && now_us - state->since_us >= own_us;
+        if ((overdue && !awaits_own_call(l, s)) ||
+            (state->mode == LIVE_WAITING && session_stopped(s) > SESSION_DOUBT)) {
+            leave(l, &scan, s);
             continue;
+        }
+        if (overdue && full && !state->stale) { /* the list begins with the latest wait */
+            s->queued = longest;
+            longest = s;
         }
         if ((state->stale || state->due_us <= now_us) && scan.n < batch && !l->draining)
             request_update(&scan, s, arena);
@@ -410,6 +444,7 @@ static struct scan scan_sessions(struct live *l, bool full, struct arena *arena)
         if (state->mode == LIVE_LISTENING && due_us == CLOCK_FOREVER)
             unwatch(l, s);
     }
+    make_room(l, &scan, longest);
     l->next_us = l->first != NULL ? next_us : CLOCK_FOREVER;
     return scan;
 }

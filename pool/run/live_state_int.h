@@ -25,6 +25,7 @@ struct live_state {
     bool stale;        /* something may have been recorded that the pod has not read */
     bool watched;      /* in the module's list */
     uint64_t serial;   /* changes with the mode, so that a late response is recognized */
+    bool for_calls;    /* the wait includes a call or child */
     bool queued;       /* the wait includes a call that is queued for its tool */
     int64_t since_us;  /* monotonic start of the wait */
     int64_t due_at_us; /* database time at which to read the run again; INT64_MAX: none */

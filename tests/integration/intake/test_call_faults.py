@@ -11,8 +11,6 @@ from tests.lib.stack import wait_until
 
 CALLS = 1000
 CONFIG = """\
-[lease]
-ttl_ms = 6s
 [tool.keyed]
 url = {url}/idem/send?delay_ms=20
 allow_private = true

@@ -4,7 +4,7 @@ import json
 import random
 
 import pytest
-from retention_calls import SECRET, answered, buffers, call, dispatch, dump, export, publish, start
+from retention_calls import SECRET, answered, buffers, call, dispatch, dump, export, finish, publish, purge, start
 
 
 def listed(db, *labels):
@@ -68,8 +68,32 @@ def test_the_table_with_the_most_large_values_is_reported(db):
 
 
 @pytest.mark.parametrize("body", ['{"b":1,"a":2}', '{"a": 2, "b": 1}\n', '{"a": 2, "b": 1e0}'])
-def test_a_body_that_postgres_would_format_otherwise_keeps_its_bytes(db, body):
+def test_a_body_that_postgres_formats_otherwise_is_shown_as_its_result(db, body):
     claimed = dispatch(db, start(db))
     answered(db, claimed, result={"a": 2, "b": 1}, evidence={"body": body, "body_is_result": "yes"})
     operation = db.one("SELECT * FROM @iface@.operation_story(%s)", claimed.operation_id)
-    assert operation["evidence"][-1]["detail"]["evidence"] == {"body": body}
+    assert operation["evidence"][-1]["detail"]["evidence"] == {"body": '{"a": 2, "b": 1}'}
+
+
+def published(db):
+    """The bodies of the operation events, as the relay reads them."""
+    bodies = []
+    for shard in db.one("SELECT ARRAY(SELECT DISTINCT shard FROM @schema@.outbox_events)"):
+        [lease] = db.sql("SELECT * FROM @iface@.service_acquire(%s, 'relay', 2000)", f"shard:{shard}")
+        db.sql("UPDATE @schema@.service_leases SET expires_at = now() + interval '1 h' WHERE owner = 'relay'")
+        query = "SELECT * FROM @iface@.events_read(%s::integer[], 'relay', %s::bigint[], '{NULL}', '{100}')"
+        bodies += [row.body for row in db.sql(query, [shard], [lease.epoch]) if row.type == "operation.succeeded"]
+    db.sql("UPDATE @schema@.service_leases SET expires_at = now() WHERE owner = 'relay'")
+    return bodies
+
+
+@pytest.mark.parametrize("result", ["unique " + "x" * 1000, {"unique": list(range(300))}])
+def test_an_event_is_published_from_the_ledger_even_after_a_purge(db, result):
+    run = start(db)
+    answered(db, dispatch(db, run), result=result)
+    assert str(dump(db)).count("unique") == 1
+    [body] = published(db)
+    assert (list(body), body["operation"]["result"]) == (["operation"], result)
+    finish(db, run)
+    assert purge(db) == 1
+    assert published(db) == [body]

@@ -31,3 +31,15 @@ SELECT jsonb_build_object('operation', jsonb_build_object(
        - ARRAY[CASE WHEN o.remote_id IS NULL THEN 'remote_id' END, CASE WHEN o.result IS NULL THEN 'result' END,
                CASE WHEN p_detail IS NULL THEN 'detail' END])
 $$;
+
+-- success_event: operation_event() for a call that has just settled with a result of p_bytes.
+-- See relay/event_results.sql.
+CREATE OR REPLACE FUNCTION @schema@.success_event(o @schema@.tool_operations, p_bytes integer) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF (o.status = 'succeeded' AND p_bytes > 256) IS NOT TRUE THEN -- a small copy costs less than the lookup
+        RETURN @schema@.operation_event(o, NULL);
+    END IF;
+    o.result := NULL;
+    RETURN @schema@.operation_event(o, NULL) || jsonb_build_object('$result_bytes', p_bytes);
+END $$;

@@ -49,10 +49,13 @@ BEGIN
                    WHERE e.shard = p_shard AND e.seq > coalesce(p_after, 0) AND e.at >= p_oldest
                      AND e.seq <> ALL (p_skip) ORDER BY e.seq LIMIT p_limit) q
              WHERE pg_column_size(q.body) >= 4096 OR q.type = 'submission.duplicate'
+                OR (q.type = 'operation.succeeded' AND q.body -> '$result_bytes' >= '4096')
     LOOP
         v_bytes := v_bytes + @schema@.body_bytes(x.body);
         IF x.type = 'submission.duplicate' THEN
             v_bytes := v_bytes + pg_column_size(@schema@.task_outcome(x.run_id));
+        ELSIF x.type = 'operation.succeeded' THEN -- see success_event()
+            v_bytes := v_bytes + coalesce((x.body -> '$result_bytes')::bigint, 0);
         END IF;
         IF v_bytes >= @schema@.max_value_bytes() THEN
             RETURN x.n::integer;

@@ -48,9 +48,9 @@ BEGIN
     INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, dispatch_owner, dispatch_revision, epoch, kind,
         detail)
     VALUES (t, p_operation_id, p_attempt, p_owner, p_revision, s.epoch, 'response',
-        @schema@.response_evidence('succeeded', p_evidence, o.result));
+        @schema@.response_evidence('succeeded', p_evidence));
     v_done := @schema@.emit_event(t, c, r.run_id, r.tenant_id, r.task_id, 'operation.succeeded', s.epoch, r.revision,
-                                  @schema@.operation_event(o, NULL));
+                                  @schema@.success_event(o, pg_column_size(p_result)));
     o_run_id := r.run_id;
     o_epoch := s.epoch;
     o_ended := CASE WHEN p_ends THEN @schema@.end_calls(ARRAY[r.run_id], ARRAY[p_result], p_caller) <> '{}'

@@ -110,11 +110,12 @@ BEGIN
                AND CASE WHEN @schema@.answers_claim(o, i.owner, i.revision, i.attempt, i.digest)
                         THEN i.verdict = 'succeeded' OR @schema@.refusal_is_final(i.operation_id, i.for_key, t) END
             RETURNING i.item, i.operation_id, i.owner, i.revision, i.attempt, i.verdict, i.evidence, o.run_id,
-                      @schema@.operation_event(o, NULL) AS body, (SELECT l FROM @schema@.worker_leases l WHERE l.run_id = o.run_id) AS lease
+                      @schema@.success_event(o, pg_column_size(p_results[i.item])) AS body,
+                      (SELECT l FROM @schema@.worker_leases l WHERE l.run_id = o.run_id) AS lease
         ), evidence AS (
             INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, dispatch_owner, dispatch_revision, epoch, kind, detail)
             SELECT t, k.operation_id, k.attempt, k.owner, k.revision, (k.lease).epoch, 'response',
-                   @schema@.response_evidence(k.verdict, k.evidence, p_results[k.item]) FROM settled k)
+                   @schema@.response_evidence(k.verdict, k.evidence) FROM settled k)
         SELECT k.item, k.run_id, (k.lease).epoch, (k.lease).owner, EXISTS (SELECT FROM @schema@.tool_pauses p WHERE p.failures > 0) AS failing,
                e.event, e.numbered
           FROM settled k CROSS JOIN LATERAL
@@ -215,15 +216,12 @@ SELECT o.status = 'dispatching' AND o.request_digest = p_digest
        AND @schema@.is_latest_claim(o, p_owner, p_revision, p_attempt)
 $$;
 
--- response_evidence: the detail of the evidence for a response that settles its operation. It leaves out the body
--- only if whole_evidence() can restore the same bytes from the result.
-CREATE OR REPLACE FUNCTION @schema@.response_evidence(p_verdict text, p_evidence jsonb, p_result jsonb) RETURNS jsonb
+-- response_evidence: the detail of the evidence for a response that settles its operation. It leaves out a body that
+-- is the result, which whole_evidence() shows in its place.
+CREATE OR REPLACE FUNCTION @schema@.response_evidence(p_verdict text, p_evidence jsonb) RETURNS jsonb
 LANGUAGE sql STABLE AS $$
 SELECT jsonb_build_object('verdict', p_verdict, 'evidence',
-                          CASE WHEN NOT p_evidence ? 'body_is_result' THEN p_evidence
-                               WHEN pg_column_size(p_result) < 65536
-                                    AND p_evidence ->> 'body' = left(p_result::text, 2048)
-                               THEN p_evidence - 'body' ELSE p_evidence - 'body_is_result' END)
+                          CASE WHEN p_evidence ? 'body_is_result' THEN p_evidence - 'body' ELSE p_evidence END)
 $$;
 
 -- refusal_is_final: whether a refusal of the latest attempt settles the operation, because no other attempt can have had an effect.

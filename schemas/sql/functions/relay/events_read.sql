@@ -22,7 +22,7 @@
 -- open_xid: every transaction before it that has written events had ended when the rows were read. next_xid: the one after the
 -- highest that had ended then; it and later ones may be open, and their events stand among the rows or before them.
 -- Errors: 22023 for arrays of unequal length, a shard twice or out of range, a limit below 1, limits of more than 10,000
--- together; 25001. Locks: gate (shared). Tables: control, service_leases, outbox_events.
+-- together; 25001. Locks: gate (shared). Tables: control, service_leases, outbox_events, tool_operations.
 CREATE OR REPLACE FUNCTION @iface@.events_read(p_shards integer[], p_owner text, p_epochs bigint[], p_afters bigint[],
                                                p_limits integer[], p_max_age_ms bigint DEFAULT NULL,
                                                p_names_only boolean DEFAULT false, p_details boolean DEFAULT false,
@@ -81,7 +81,9 @@ BEGIN
     RETURN QUERY
     SELECT i.n::integer, 'ok', q.seq, q.event_id, q.tenant_id, q.task_id, q.run_id, q.type, q.epoch,
            q.revision, q.timeline, q.at,
-           CASE WHEN p_names_only THEN NULL WHEN q.type ^@ 'submission.' THEN q.body - '$reply' ELSE q.body END,
+           CASE WHEN p_names_only THEN NULL WHEN q.type ^@ 'submission.' THEN q.body - '$reply'
+                WHEN q.type = 'operation.succeeded' AND q.body ? '$result_bytes' THEN @schema@.with_result(q.body)
+                ELSE q.body END,
            q.traceparent, q.tracestate,
            (SELECT coalesce(@schema@.flushed_lsn(c.failover_mode)::text, '0/0')), v_system,
            (SELECT @schema@.timeline_of(c.failover_mode, c.timeline)), v_start,

@@ -24,6 +24,7 @@ BEGIN
                consumed_at = coalesce(s.consumed_at, t), set_aside = CASE WHEN s.consumed_by IS NULL THEN 'unconsumed' ELSE s.set_aside END
          WHERE s.tenant_id = g.tenant_id AND s.task_id = g.task_id AND s.signal_id = g.signal_id;
     END LOOP;
+    PERFORM @schema@.copy_unpublished_results(v_runs);
     WITH gone AS (DELETE FROM @schema@.tool_operations o WHERE o.run_id = ANY (v_runs) RETURNING o.operation_id),
     unindexed AS (DELETE FROM @schema@.remote_ids i WHERE i.operation_id = ANY (ARRAY(SELECT x.operation_id FROM gone x)))
     DELETE FROM @schema@.operation_evidence e WHERE e.operation_id = ANY (ARRAY(SELECT x.operation_id FROM gone x));
