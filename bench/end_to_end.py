@@ -18,9 +18,11 @@ from typing import Any
 
 import call_records
 import effects
+import real_calls
 import report
 import restate
 import systems
+from comparison import Figures, Outcome
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
@@ -39,7 +41,6 @@ TARGETS = {
     "c": {"backlog": 2.0},
 }
 SAGA_TARGET = 0.9  # of the same system's rate of plain calls
-Figures = dict[str, float]
 
 
 def isolate() -> None:
@@ -70,20 +71,25 @@ def restate_system(stack: Any, tool_url: str = "") -> Iterator[systems.System]:
         yield systems.System(db, driver, {"worker": pids, "Kafka": [stack.kafka.process.pid]})
 
 
-@contextlib.contextmanager
-def started(name: str, stack: Any, options: argparse.Namespace) -> Iterator[systems.System]:
+def common_settings(name: str) -> dict[str, str]:
+    mode = "at_least_once" if name == "at-least-once" else "exactly_once"
+    return {"topics.partitions": str(PARTITIONS), "relay.mode": mode}
+
+
+def start(
+    name: str, stack: Any, options: argparse.Namespace, app: str
+) -> contextlib.AbstractContextManager[systems.System]:
+    if name == "restate":
+        return restate_system(stack)
     sdk = effects.ROOT / "sdk/typescript/dist/index.js"
     in_c = {"worker.app.library": str(systems.PROGRAMS / "libeffects_worker.so")}
-    settings = {
-        **(
-            in_c if name == "c" else {"worker.app.command": f"exec node {effects.ROOT}/bench/sdk/effects_app.mjs {sdk}"}
-        ),
-        "topics.partitions": str(PARTITIONS),
-        "relay.mode": "at_least_once" if name == "at-least-once" else "exactly_once",
-    }
-    with (
-        restate_system(stack) if name == "restate" else systems.holdfast(stack, settings | dict(options.set)) as system
-    ):
+    worker = in_c if name == "c" else {"worker.app.command": f"exec node {effects.ROOT}/bench/sdk/{app} {sdk}"}
+    return systems.holdfast(stack, worker | common_settings(name) | dict(options.set))
+
+
+@contextlib.contextmanager
+def started(name: str, stack: Any, options: argparse.Namespace) -> Iterator[systems.System]:
+    with start(name, stack, options, "effects_app.mjs") as system:
         system.run("calls3", scaled(1000, options))  # warm-up, also of the paced producer
         system.run("calls1", scaled(100, options), 100)
         yield system
@@ -137,7 +143,7 @@ def margins(medians: dict[str, Figures]) -> Iterator[tuple[str, float]]:
             yield f"{name}, sagas: {ratio:.2f} of its plain calls; {report.verdict(f'≥ {SAGA_TARGET}', margin)}", margin
 
 
-def measure_tasks(stack: Any, names: list[str], options: argparse.Namespace) -> tuple[list[float], dict[str, Figures]]:
+def measure_tasks(stack: Any, names: list[str], options: argparse.Namespace) -> Outcome:
     rounds: dict[str, list[Figures]] = {name: [] for name in names}
     rates = choose_rates(stack, names, options)
     for repetition in range(options.repetitions):
@@ -158,20 +164,29 @@ def measure_tasks(stack: Any, names: list[str], options: argparse.Namespace) -> 
     return [margin for _, margin in judged], medians
 
 
-def measure_call_records(
-    stack: Any, names: list[str], options: argparse.Namespace
-) -> tuple[list[float], dict[str, Figures]]:
-    def start(name: str, tool_url: str) -> contextlib.AbstractContextManager[systems.System]:
-        if name == "restate":
-            return restate_system(stack, tool_url)
-        settings = call_records.tool_settings(tool_url) | {"topics.partitions": str(PARTITIONS)}
-        settings["relay.mode"] = "at_least_once" if name == "at-least-once" else "exactly_once"
-        return systems.holdfast(stack, settings | dict(options.set))
-
-    return call_records.measure(start, {name: TITLES[name] for name in names if name != "c"}, options)
+def without_c(names: list[str]) -> dict[str, str]:
+    return {name: TITLES[name] for name in names if name != "c"}
 
 
-WORKLOADS = {"tasks": measure_tasks, "call-records": measure_call_records}
+def measure_real_calls(stack: Any, names: list[str], options: argparse.Namespace) -> Outcome:
+    def one_system(name: str) -> Figures:
+        with start(name, stack, options, "real_calls_app.mjs") as system:
+            return real_calls.one_round(system, float(options.size))
+
+    return real_calls.COMPARISON.run(one_system, without_c(names), options.repetitions)
+
+
+def measure_call_records(stack: Any, names: list[str], options: argparse.Namespace) -> Outcome:
+    def one_system(name: str) -> Figures:
+        with call_records.tool() as url:
+            settings = common_settings(name) | call_records.tool_settings(url) | dict(options.set)
+            with restate_system(stack, url) if name == "restate" else systems.holdfast(stack, settings) as system:
+                return call_records.one_round(system, float(options.size))
+
+    return call_records.COMPARISON.run(one_system, without_c(names), options.repetitions)
+
+
+WORKLOADS = {"tasks": measure_tasks, "real-calls": measure_real_calls, "call-records": measure_call_records}
 
 
 def measure(options: argparse.Namespace) -> int:

@@ -126,7 +126,7 @@ def main():
     parser.add_argument("--repetitions", type=int, default=3, help="rounds of each measurement (default 3)")
     parser.add_argument("--binary", metavar="PATH", default=HOLDFAST, help="the holdfast program (default: that of the bench build)")
     group = parser.add_argument_group("options that only some benchmarks have")
-    group.add_argument("--workloads", metavar="A,B", help="end-to-end: tasks, call-records; "
+    group.add_argument("--workloads", metavar="A,B", help="end-to-end: tasks, real-calls, call-records; "
                        "peers: noop, checkpoints, latency, idle; "
                        "breadth: the rows of its table; capacity: history; effects: sequence, latency, throughput, http; "
                        "neighbours: ready, leases, all, rebalance and others; "

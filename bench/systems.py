@@ -79,6 +79,12 @@ class System:
             reply = request(self.driver, kind, count, rate, *["random"] * random)
         return Round(count, wal_bytes=used.wal_bytes, cpu=used.cpu, **reply)
 
+    def backlog_figures(self, used: Round) -> dict[str, float]:
+        """The rate and, for each job, the servers' CPU time in milliseconds and holdfast's WAL."""
+        cpu = {f"cpu_{part}": 1000 * seconds / used.count for part, seconds in used.cpu.items() if part != "client"}
+        wal = {"wal_kb": used.wal_bytes / used.count / 1000} if self.prefix else {}
+        return {"rate": used.rate, "cpu": sum(cpu.values())} | wal | cpu
+
     def observe(self, seconds: float) -> Round:
         with self.measured() as used:
             time.sleep(seconds)

@@ -6,6 +6,7 @@ import { createServer } from "node:http2";
 import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { DURATIONS_MS, realCall } from "./real_call.mjs";
 import { load } from "./serve.mjs";
 
 const HOST = "127.0.0.1";
@@ -71,6 +72,18 @@ async function serve() {
     }
   }
   /**
+   * @param {Context} ctx
+   * @param {string} kind
+   * @param {number} count
+   * @param {string} order
+   */
+  async function realCalls(ctx, kind, count, order) {
+    for (let n = 0; n < count; n++) {
+      await ctx.run(`intent${n}`, () => ({ n, order }));
+      await ctx.run(`c${n}`, () => realCall(kind, n));
+    }
+  }
+  /**
    * Takes a record of kafka_driver.c. Each call has one action for its intent and one for its effect.
    * @param {Context} ctx
    * A call record needs no action for its intent, because Restate has stored the record.
@@ -84,7 +97,9 @@ async function serve() {
       output = await ctx.run("call", () => post(key, task.request));
     } else {
       const calls = Number(task.handler.replace(/^\D+/, ""));
-      await (task.handler.startsWith("saga") ? saga(ctx, calls) : actions(ctx, 2 * calls));
+      const kind = task.handler.replace(/\d+$/, "");
+      if (kind in DURATIONS_MS) await realCalls(ctx, kind, calls, task.task_id);
+      else await (kind === "saga" ? saga(ctx, calls) : actions(ctx, 2 * calls));
     }
     const value = JSON.stringify({ type: "run.succeeded", task_id: task.task_id, output });
     await ctx.run("publish", async () => {
