@@ -25,7 +25,7 @@ struct watched {
 struct broker_health {
     struct broker_client client;
     rd_kafka_t *rk;
-    struct watched topics[BROKER_TOPICS_MAX];
+    struct watched *topics;
     size_t count;
     char *topic_prefix;
     bool unreachable;
@@ -181,6 +181,7 @@ static void free_health(struct broker_health *h)
     for (size_t i = 0; i < h->count; i++)
         if (h->topics[i].handle != NULL)
             rd_kafka_topic_destroy(h->topics[i].handle);
+    free(h->topics);
     free(h->topic_prefix);
     condition_destroy(&h->stop);
     lock_destroy(&h->lock);
@@ -188,16 +189,23 @@ static void free_health(struct broker_health *h)
         free(h);
 }
 
-struct broker_health *broker_health_start(struct broker *broker, const struct config *cfg)
+struct broker_health *broker_health_start(struct broker *broker, const struct config *cfg,
+                                          const char *const *inputs, size_t input_n)
 {
     struct broker_topic topics[BROKER_TOPICS_MAX];
     struct broker_health *h = memory_new(1, sizeof *h);
     h->client.broker = broker;
     h->topic_prefix = memory_copy_text(cfg->topics.prefix);
     h->count = broker_configured_topics(cfg, 1, true, topics);
+    h->topics = memory_new(h->count + input_n, sizeof *h->topics);
     for (size_t i = 0; i < h->count; i++)
         h->topics[i] =
             (struct watched){.topic = topics[i], .written = broker_pods_write(cfg, &topics[i])};
+    for (size_t i = 0; i < input_n; i++) {
+        struct broker_topic *topic = &h->topics[h->count++].topic;
+        *topic = (struct broker_topic){.partitions = 1, .may_compact = true};
+        (void)snprintf(topic->name, sizeof topic->name, "%s", inputs[i]);
+    }
     lock_init(&h->lock);
     condition_init(&h->stop);
     if (thread_start(&h->thread, "kafka-health", run, h))

@@ -12,6 +12,7 @@
 #include "admin/auto_open.h"
 #include "admin/durability.h"
 #include "admin/failover/recover.h"
+#include "admin/installation/user_topics.h"
 #include "base/cgroup.h"
 #include "base/clock.h"
 #include "base/ending.h"
@@ -35,6 +36,7 @@
 #include "fence/streams/writer.h"
 #include "net/trace/trace.h"
 #include "outbox/outbox.h"
+#include "pool/ingest/ingest.h"
 #include "pool/ingest/new_sources.h"
 #include "pool/ingest/ownership.h"
 #include "pool/pool.h"
@@ -296,8 +298,10 @@ static bool wait_for_kafka(struct pod *pod, const sigset_t *signals)
             return false;
     }
     pod->embedded_broker = broker_cluster_is_mock(cluster);
+    const char *inputs[INGEST_TOPICS_MAX]; // the first is holdfast's tasks topic
+    size_t input_n = ingest_topics(pod->cfg, inputs, pod->arena);
     if (!pod->embedded_broker)
-        pod->health = broker_health_start(pod->broker, pod->cfg);
+        pod->health = broker_health_start(pod->broker, pod->cfg, inputs + 1, input_n - 1);
     return (pod->embedded_broker || wait_for_other_installation(pod, signals)) &&
            wait_for_topics(pod, signals, cluster) && admit_sources(pod, signals);
 }
@@ -307,6 +311,23 @@ static void tell_durability(const struct durability *durable)
     if (!durable->holds)
         log_event(LOG_ERROR, "pod.not_durable", LOG_TEXT("check", durable->check),
                   LOG_TEXT("detail", durable->says), LOG_TEXT("fix", durable->fix));
+}
+
+// A missing topic has a finding of its own, which ends when the topic appears.
+static void look_at_user_topics(const struct pod *pod, struct arena *arena)
+{
+    size_t n;
+    const struct user_topic *topics = user_topics_check(pod->broker, pod->cfg, arena, &n);
+    for (const struct user_topic *t = topics; t < topics + n; t++) {
+        if (!t->is_described || !t->state.exists)
+            continue;
+        struct durability durable = durability_of_topic(arena, t->topic.name, &t->state);
+        if (!t->state.ok)
+            durable = (struct durability){.check = durable.check,
+                                          .says = t->state.detail,
+                                          .fix = "set its cleanup.policy to delete"};
+        tell_durability(&durable);
+    }
 }
 
 // Outside development what is acknowledged must survive the loss of a machine (protocol, section
@@ -335,6 +356,7 @@ static void look_at_durability(const struct pod *pod, const struct server_row *r
         if (states[i].exists)
             tell_durability(&topic);
     }
+    look_at_user_topics(pod, arena);
 }
 
 static void events_committed(void *outbox)

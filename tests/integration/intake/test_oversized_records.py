@@ -92,3 +92,19 @@ def test_every_named_topic_is_checked(house):
     listed = json.loads(house.cli("topics", "check", "--json", code=1))["topics"]
     ok = {t["topic"]: t["ok"] for t in listed}
     assert [ok[t] for t in (rows, acme, control, absent, out)] == [True, False, True, False, False]
+
+
+def test_a_pod_reports_what_doctor_finds_on_those_topics(house):
+    house.create_topics("rows", "acme")
+    house.set_topic("rows", "unclean.leader.election.enable", "true")
+    house.set_topic("acme", "cleanup.policy", "compact")
+    rows, acme = house.topic("rows"), house.topic("acme")
+    source = f"[source.rows]\ntopic = {rows}\nhandler = plan\nordered = false\n"
+    house.start_pod(f"[ingest]\ntenants = {acme}=acme\n{source}", HOLDFAST_POD_DEVELOPMENT="false")
+
+    def reported():
+        lines = [json.loads(line) for line in house.logs().splitlines() if "pod.not_durable" in line]
+        details = {line["check"]: line["detail"] for line in lines}
+        return "unclean" in details[f"topic {rows}"] and "compact" in details[f"topic {acme}"]
+
+    wait_until(reported, 60, "both reports")
