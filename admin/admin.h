@@ -39,7 +39,7 @@ struct admin {
     struct arena *arena;      // freed by admin_close()
     struct admin_actor actor; // for the audit log
     bool any_server;          // also accept a standby
-    bool one_tenant;          // errors must not mention other tenants
+    bool one_tenant;          // the caller is bound to tenants, so errors must not mention others
     // Receives list rows and progress. The arguments are valid during the call only.
     void (*on_item)(void *opaque, const struct json_value *item, struct span note);
     void *opaque;

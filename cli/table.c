@@ -849,18 +849,22 @@ const struct command command_table[] = {
      "replayer, worker or operator login, and accepts a standby. Progress goes to standard\n"
      "error. Exits with 1 if a run diverges. See docs/guides/deploying.md.",
      OPTIONS({"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
+             {"handler", 0, "NAME", "check only the runs of this handler"},
+             {"service", 0, "NAME", "start and check only this service or [worker.NAME]"},
              {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"},
              {"from", 0, "DIR", "check the histories in DIR instead, without a database"},
              {"failed", 0, NULL, "check what a retry of each failed run would replay instead"},
              {"ended-since", 0, "TIME", "with --failed, only runs that ended at or after TIME"}),
      EXAMPLES_AND_JSON({"holdfast replay app.py -c holdfast.conf", "before a deploy"},
                        {"holdfast replay -c holdfast.conf", "check the handlers in C too"},
+                       {"holdfast replay -c holdfast.conf --handler order", "check one handler"},
                        {"holdfast replay app.py --failed --ended-since 2h", "before a bulk retry"},
                        {"holdfast replay app.py --export histories", "save fixtures for tests"})},
     {"topics apply", "", 0, 0, command_topics_apply, "create missing Kafka topics",
      "New topics of tasks, completions and dead letters keep records for 30 days. Turns off\n"
      "unclean leader election, also in existing topics. Never changes the partition count of an\n"
-     "existing topic, because that would break ordering.",
+     "existing topic, because that would break ordering. Creates a tenant's own topic if its\n"
+     "name starts with topics.prefix.",
      OPTIONS({"shards", 0, "N", "number of relay shards (default: read from PostgreSQL)"}),
      EXAMPLES_AND_JSON(
          {"holdfast topics apply -c holdfast.conf", "create the topics, then check them"})},

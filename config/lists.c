@@ -22,6 +22,7 @@ static const struct list {
 } lists[] = {
     {"handler", "env", WORDS},
     {"handler", "mask", POINTERS},
+    {"handler", "tenants", NAMES},
     {"ingest", "control_tenants", NAMES},
     {"ingest", "dedup_topics", NAMES},
     {"ingest", "tenants", NAMES},
@@ -43,6 +44,7 @@ static const struct list {
     {"tool", "result_headers", WORDS},
     {"tool", "state_failed", QUOTED},
     {"tool", "state_succeeded", QUOTED},
+    {"tool", "tenants", NAMES},
     {"topics", "settings", WORDS},
     {"worker", "env", WORDS},
     {"worker", "token", PHRASES},

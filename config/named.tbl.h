@@ -168,6 +168,8 @@ NAMED(tool, key_file, TEXT, "", 0, 0, "", 0, "Unencrypted private key (PEM) of t
 NAMED(tool, proxy, TEXT, "", 0, 0, "", SECRET, "Proxy to tunnel through with CONNECT: http://[user:password@]host:port or https://. Proxy environment variables are ignored")
 NAMED(tool, allow_private, BOOL, "false", 0, 0, "", SDK, "The address may be loopback, link-local or private")
 
+NAMED(tool, tenants, TEXT, "", 0, 0, "", SDK,
+      "The [tenants that may call it](../guides/teams.md), separated by commas, or * for all. Empty: every tenant's tasks may, but no sender that is bound to a tenant may call it directly")
 NAMED(tool, service, TEXT, "", 0, 0, "", 0,
       "With kind = worker: the [service](workers.md#settings-that-need-a-name) that must declare it. A build of that service without it is refused")
 NAMED(tool, mask, TEXT, "", 0, 0, "", SDK | UNTYPED,
@@ -255,6 +257,7 @@ NAMED(handler, on_diverged, CHOICE, "wait", 0, 0, "fail|wait", SDK,
       "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/deploying.md)")
 NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", SDK,
       "When a run is [rolled back](../operations/managing-runs.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
+NAMED(handler, tenants, TEXT, "", 0, 0, "", SDK, "The tenants that may start it, separated by commas. Empty or *: all")
 NAMED(handler, service, TEXT, "", 0, 0, "", 0,
       "With kind = worker: the [service](workers.md#settings-that-need-a-name) that must declare it. A build of that service without it is refused")
 NAMED(handler, mask, TEXT, "", 0, 0, "", SDK | UNTYPED,

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "config/config_int.h"
+#include "config/tenants.h"
 
 /* What two options say about each other, and what this version does not honour. All of it in this
  * file. */
@@ -119,6 +120,7 @@ void config_check_rules(struct loading *l)
     config_check_formats(l);
     check_admin(l);
     config_check_tools(l);
+    config_check_tenants(l);
     config_check_keys(l);
     config_check_inherited(l);
     for (size_t i = 0; i < l->cfg->n_handlers; i++)

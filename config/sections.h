@@ -368,6 +368,7 @@ struct config_tool {
     enum config_mcp_revision mcp_revision;
     int64_t start_timeout_ms;
 
+    const char *tenants;
     const char *service;
     const char *mask;
     struct config_masks masks;
@@ -389,6 +390,7 @@ struct config_worker {
     enum config_listen_access listen_access;
     enum config_on_stuck on_stuck;
     bool stands_in; /* holdfast replay starts an application that would otherwise connect */
+    bool skipped;   /* holdfast replay checks another service, and neither starts nor awaits it */
     const char *env; /* names of variables */
     int64_t processes;
     int64_t max_memory_bytes;
@@ -470,6 +472,7 @@ struct config_handler {
     int64_t timeout_ms;
     int64_t retry_ms;
     int64_t retry_max_ms;
+    const char *tenants;
     const char *service;
     const char *mask;
     struct config_masks masks;

@@ -68,7 +68,7 @@ static const struct declared_tool *intern(struct directory *d, const struct fenc
     struct json_builder *b = json_builder_new(scratch);
     struct json_node *declaration = json_new_object(b);
     for (struct json_iter it = json_iter(registered); json_next(&it);)
-        if (!span_eq_text(it.key, "result_schema"))
+        if (!span_eq_text(it.key, "result_schema") && !span_eq_text(it.key, "tenants"))
             json_put(b, declaration, it.key, json_new_copy(b, it.value));
     struct declared_tool *e = arena_alloc(d->arena, sizeof(*e));
     e->digest = arena_dup(d->arena, row->digest);

@@ -1,6 +1,7 @@
 #include "pool/names_int.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -12,6 +13,7 @@
 /* A set of names that was read from the database; replaced whole. */
 struct name_set {
     struct span *names;
+    const char **tenants; /* parallel to names; see names_tenants() */
     size_t n;
 };
 
@@ -99,6 +101,8 @@ static struct span handler_declaration(const struct config *cfg,
     if (handler->kind != HANDLER_WORKER && handler->signal_window < CONFIG_MAX_SIGNAL_WINDOW)
         json_put_integer(b, d, "signal_window", handler->signal_window);
     json_put_integer(b, d, "max_attempts", handler->max_attempts);
+    if (handler->tenants[0] != '\0')
+        json_put_text(b, d, "tenants", span_of(handler->tenants));
     if (handler->on_failure[0] != '\0')
         json_put_text(b, d, "on_failure", span_of(handler->on_failure));
     if (handler->hook_on_cancel && handler->on_failure[0] != '\0')
@@ -113,17 +117,17 @@ static struct span handler_declaration(const struct config *cfg,
     return canon_write(json_seal(b, d), arena);
 }
 
-/* The schema is registered only, because the rest of a declaration is stored with each call. */
-static struct span with_result_schema(struct span declaration, const char *schema,
-                                      struct arena *arena)
+/* Adds an option that is registered only. The rest of a declaration is stored with each call. */
+static struct span with_option(struct span declaration, const char *name, const char *text,
+                               struct arena *arena)
 {
     const struct json_value *value;
     struct json_error error;
-    if (*schema == '\0' || !json_parse(declaration, NULL, arena, &value, &error))
+    if (*text == '\0' || !json_parse(declaration, NULL, arena, &value, &error))
         return declaration;
     struct json_builder *b = json_builder_new(arena);
     struct json_node *d = json_new_copy(b, value);
-    json_put_text(b, d, "result_schema", span_of(schema));
+    json_put_text(b, d, name, span_of(text));
     return canon_write(json_seal(b, d), arena);
 }
 
@@ -156,8 +160,10 @@ struct names *names_new(const struct config *cfg, const char *build_token)
         if (config_tool_undeclared(tool))
             continue;
         struct span declaration = tool_declaration(tool, n->own);
+        struct span registered =
+            with_option(declaration, "result_schema", tool->result_schema, n->own);
         declare(n, SPAN_LIT("tool"), tool->name,
-                with_result_schema(declaration, tool->result_schema, n->own));
+                with_option(registered, "tenants", tool->tenants, n->own));
         n->tools[n->tool_n++] = (struct plan_tool){
             .name = span_of(tool->name),
             .capability = config_capability_word(tool->capability),
@@ -191,14 +197,29 @@ enum outcome names_register(const struct names *n, struct fence *f)
 
 /* ---- what any pod declared ---- */
 
+static const char *tenants_in(struct span declaration, struct arena *arena)
+{
+    static const char key[] = "\"tenants\"";
+    const struct json_value *value = NULL;
+    struct json_error error;
+    if (memmem(declaration.p, declaration.n, key, sizeof key - 1) == NULL ||
+        !json_parse(declaration, NULL, arena, &value, &error))
+        return "";
+    struct span tenants = json_text(json_get(value, "tenants"));
+    return span_is_null(tenants) ? "" : arena_dup_text(arena, tenants);
+}
+
 /* Own names too: they are known before the registration has reached the database. */
 static struct name_set join(const struct names *n, struct span kind, const struct fence_known *rows,
                             size_t row_n, struct arena *arena)
 {
-    struct name_set set = {arena_array(arena, row_n + n->declaration_n + 1, sizeof(struct span)),
-                           0};
-    for (size_t i = 0; i < row_n; i++)
+    size_t room = row_n + n->declaration_n + 1;
+    struct name_set set = {.names = arena_array(arena, room, sizeof(*set.names)),
+                           .tenants = arena_array(arena, room, sizeof(*set.tenants))};
+    for (size_t i = 0; i < row_n; i++) {
+        set.tenants[set.n] = tenants_in(rows[i].declaration.text, arena);
         set.names[set.n++] = rows[i].name;
+    }
     for (size_t i = 0; i < n->declaration_n; i++)
         if (span_eq(n->declarations[i].kind, kind))
             set.names[set.n++] = n->declarations[i].name;
@@ -259,6 +280,15 @@ const char *names_order_key(const struct names *n, struct span name)
         if (span_eq(n->handlers.names[i], name))
             return n->order_keys[i];
     return NULL;
+}
+
+const char *names_tenants(const struct names *n, bool is_tool, struct span name)
+{
+    const struct name_set *set = is_tool ? &n->known_tools : &n->handlers;
+    for (size_t i = 0; i < set->n; i++)
+        if (set->tenants[i] != NULL && span_eq(set->names[i], name))
+            return set->tenants[i];
+    return "";
 }
 
 struct span names_nearest_handler(const struct names *n, struct span name)

@@ -26,6 +26,8 @@ MUST_CHECK enum outcome names_refresh(struct names *n, struct fence *f, int64_t 
 bool names_has_handler(const struct names *n, struct span name);
 /* The key_by of an ordered or debounced handler, or NULL for any other. Valid until a refresh. */
 const char *names_order_key(const struct names *n, struct span name);
+/* The option `tenants` that was last registered for the name, or "". Valid until a refresh. */
+const char *names_tenants(const struct names *n, bool is_tool, struct span name);
 struct span names_nearest_handler(const struct names *n, struct span name);
 struct plan_names names_tools(const struct names *n);
 

@@ -287,7 +287,8 @@ static bool open_sockets(struct workers *all, struct text *errors)
 {
     LOCK_SCOPE(&all->supervisor.lock);
     for (struct worker *w = all->workers; w < all->workers + all->n; w++) {
-        const char *problem = worker_listens(w) ? listen_open(w) : NULL;
+        w->left_out = w->config->skipped;
+        const char *problem = worker_listens(w) && !w->left_out ? listen_open(w) : NULL;
         if (problem != NULL && all->purpose == WORKERS_REPLAY_APP) {
             leave_out(w, problem); /* a pod on this machine may have the address */
         } else if (problem != NULL) {
@@ -410,6 +411,17 @@ struct workers *workers_start(const struct config *cfg, enum workers_purpose pur
         workers_errors(all, ret_report);
     workers_stop(all, 0);
     return NULL;
+}
+
+bool workers_have_service(struct workers *all, const char *service)
+{
+    LOCK_SCOPE(&all->supervisor.lock);
+    for (const struct worker *w = all->workers; w < all->workers + all->n; w++) {
+        const char *own = w->admitted != NULL ? w->admitted->service : w->hello.service;
+        if (!w->left_out && (strcmp(own, service) == 0 || strcmp(w->config->name, service) == 0))
+            return true;
+    }
+    return false;
 }
 
 const struct config *workers_config(const struct workers *all)

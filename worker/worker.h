@@ -100,6 +100,8 @@ MUST_CHECK struct workers *workers_start(const struct config *cfg, enum workers_
 /* The configuration with the declared handlers and tools. For WORKERS_SERVE, those of connected
  * workers are in their builds instead (worker/registry.h). Valid until workers_stop(). */
 const struct config *workers_config(const struct workers *all);
+/* For a replay: whether a worker that it uses has this service or section name. */
+bool workers_have_service(struct workers *all, const char *service);
 /* Ends the processes, which get `grace_us` but at least a second to exit, and closes the
  * connections. No call may be left. Accepts NULL. */
 void workers_stop(struct workers *all, int64_t grace_us);

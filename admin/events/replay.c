@@ -18,6 +18,7 @@
 #include "schemas/messages/publication.h"
 #include "schemas/messages/selector.h"
 #include "schemas/messages/source.h"
+#include "schemas/messages/tenant_access.h"
 
 enum { FLUSH_MS = 30000, CONFIRM_MS = 5000, HASH_CHARS = 32 };
 static const char id_prefix[] = "replay-";
@@ -52,8 +53,8 @@ static bool send_message(struct admin *a, const struct broker_message *message)
     return sent;
 }
 
-// Sends JSON. Of the original headers, only the trace context, the reply headers and the record of
-// an event still apply.
+// Sends JSON. Of the original headers, only the trace context, the reply headers, the record of
+// an event and the mark of a bound sender still apply.
 static bool produce(struct admin *a, const struct stored_letter *letter, struct span key,
                     struct span value)
 {
@@ -69,6 +70,7 @@ static bool produce(struct admin *a, const struct stored_letter *letter, struct 
         if (span_eq_text(h->name, LETTER_FAMILY_HEADER))
             continue;
         if (strcasecmp(h->name.p, "traceparent") == 0 || strcasecmp(h->name.p, "tracestate") == 0 ||
+            span_eq_text(h->name, TENANT_BOUND_HEADER) ||
             span_eq_text(h->name, KAFKA_RECORD_HEADER) || config_includes_header(a->cfg, h->name))
             headers[message.header_count++] = (struct broker_header){h->name, h->value};
     }

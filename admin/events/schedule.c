@@ -1,6 +1,7 @@
 #include "admin/schedule.h"
 
 #include "admin/query_int.h"
+#include "admin/tenants.h"
 #include "fence/calls/schedules.h"
 #include "pool/handlers/plan.h"
 #include "schemas/protect/seal.h"
@@ -102,6 +103,8 @@ struct admin_reply admin_schedule_set(struct admin *a, struct span tenant, struc
         !plan_check(input, NULL, a->arena, &fault))
         return admin_fail(a, OUTCOME_INVALID, NULL, "input%.*s: %.*s", SPAN_ARG(fault.place),
                           SPAN_ARG(fault.what));
+    if (!admin_may_start(a, in.tenant, in.handler, given))
+        return a->failure;
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
     const char *place =
         arena_printf(a->arena, "schedule/%.*s/%.*s", SPAN_ARG(in.tenant), SPAN_ARG(name));

@@ -19,7 +19,8 @@ static struct user_topic check(struct broker *broker, const char *name, struct b
         (void)snprintf(t.state.detail, sizeof t.state.detail, "%.255s", error.text);
     else if (!t.state.exists)
         (void)snprintf(t.state.detail, sizeof t.state.detail,
-                       "missing, or this login may not describe it; holdfast does not create it");
+                       "missing, or this login may not describe it; holdfast creates only a "
+                       "tenant's topic whose name starts with topics.prefix");
     return t;
 }
 

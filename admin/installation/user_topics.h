@@ -1,4 +1,4 @@
-// The topics that the configuration names but holdfast does not create: those of sources, of
+// The topics that the configuration names and that may belong to its user: those of sources, of
 // tenants, for control records and of publish.topics. Threads: any.
 #ifndef HOLDFAST_ADMIN_INSTALLATION_USER_TOPICS_H
 #define HOLDFAST_ADMIN_INSTALLATION_USER_TOPICS_H

@@ -1,6 +1,7 @@
 // Operations with an unknown outcome, and operator decisions about them.
 #include "admin/query_int.h"
 #include "admin/repair.h"
+#include "admin/tenants.h"
 #include "fence/calls/ledger.h"
 #include "fence/calls/undone.h"
 #include "schemas/codec/canon.h"
@@ -393,7 +394,9 @@ struct admin_reply admin_op_compensate(struct admin *a, struct op_act asked, str
                               "the event of an undo cannot be changed");
         body = asked.declaration.text = SPAN_LIT("{}"); // the database has both
     } else if (!with_tool(a, asked.tool, &asked) ||
-               (span_is_null(body) && !undo_body(story, cancel, a, &body))) {
+               !(span_is_null(body)
+                     ? undo_body(story, cancel, a, &body)
+                     : admin_may_call(a, value_text(story, "tenant_id"), asked.tool))) {
         return a->failure;
     }
     struct ledger_undo_act item = {

@@ -1,6 +1,7 @@
 // Cancel, retry and signal. Records pass through the decoder of the tasks topic.
 #include "admin/runs/control_int.h"
 
+#include "admin/tenants.h"
 #include "fence/calls/keyed_events.h"
 #include "fence/calls/keys.h"
 #include "schemas/codec/canon.h"
@@ -161,6 +162,9 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
     if (outcome == OUTCOME_INVALID)
         return admin_fail(a, outcome, NULL, "no pod ever declared a handler \"%.*s\"",
                           SPAN_ARG(m.handler));
+    if (outcome == OUTCOME_OK && m.type == MESSAGE_SIGNAL_OR_START &&
+        !admin_may_start(a, m.tenant_id, m.handler, m.input_value))
+        return a->failure;
     if (outcome == OUTCOME_OK)
         outcome = signal_run(a->lane, &m, a->arena, &answer);
     return outcome == OUTCOME_OK ? control_reply(&answer, a->arena) : control_failure(a, outcome);

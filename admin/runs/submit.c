@@ -8,6 +8,7 @@
 #include "admin/upload.h"
 #include "pool/ingest/ingest.h"
 #include "schemas/messages/message.h"
+#include "schemas/messages/tenant_access.h"
 
 enum { FLUSH_MS = 30000, POLL_MS = 100 };
 
@@ -109,6 +110,11 @@ bool admin_submit(struct submission *s, struct span record)
         key = m.handler;
     struct broker_message message = {
         .topic = s->topic, .partition = BROKER_BY_KEY, .key = key, .value = record};
+    const struct broker_header bound = {SPAN_LIT(TENANT_BOUND_HEADER), SPAN_LIT("true")};
+    if (s->admin->one_tenant) {
+        message.headers = &bound;
+        message.header_count = 1;
+    }
     struct receipt *receipt = &s->receipts[ADMIN_SUBMIT_RECEIPTS];
     if (!span_is_null(s->since) && m.type == MESSAGE_SUBMIT &&
         s->receipts_n < ADMIN_SUBMIT_RECEIPTS) {

@@ -177,7 +177,8 @@ struct span judge_bounded_id(struct span id, struct span *evidence, struct arena
 bool judge_is_repeated(const struct dispatch *d); // an earlier attempt may have been sent
 
 enum { OVERSIZED_AGAIN_MS = 86400000 }; // the ledger's longest back-off
-// policy.c. False: max_attempts is used up, and the operation went to settle. Thread: dispatch.
+// policy.c. False: its tenant may not call the tool, or max_attempts is used up, and the operation
+// went to settle. Thread: dispatch.
 MUST_CHECK bool policy_admit(struct dispatch *d);
 // Adjusts verdict, back-off and evidence before they are recorded; may hold the tool. Thread: settle.
 void policy_apply(struct dispatch *d, struct fence *lane);

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/transit.h"
+#include "config/tenants.h"
 #include "schemas/messages/omitted.h"
 
 enum { MAX_HOLD_MS = 300000 }; // tool_hold() accepts no more
@@ -68,8 +69,30 @@ static void warn_of_missing_key(const struct dispatch *d)
                                  "request in holdfast op show"));
 }
 
+static bool is_undo(const struct dispatch *d)
+{
+    const struct json_value *declaration;
+    struct json_error invalid;
+    return d->claim.is_undo ||
+           (json_parse(d->claim.declaration.text, NULL, d->arena, &declaration, &invalid) &&
+            json_bool(json_get(declaration, "is_undo")));
+}
+
+// A call that may have been sent is resent all the same, because only that can settle it.
+static bool tenant_may_call(const struct dispatch *d)
+{
+    return tenants_admit(d->tool->config->tenants, d->claim.tenant_id) || judge_is_repeated(d) ||
+           is_undo(d);
+}
+
 bool policy_admit(struct dispatch *d)
 {
+    if (!tenant_may_call(d)) {
+        dispatch_refuse(d, "tenant_not_allowed",
+                        arena_printf(d->arena, "tenant \"%.*s\" is not in tool.%s.tenants",
+                                     SPAN_ARG(d->claim.tenant_id), d->tool->config->name));
+        return false;
+    }
     if (!is_repeatable(d) || has_no_limit(d) || attempts_sent(d) <= d->declared->max_attempts)
         return true;
     d->evidence =

@@ -20,6 +20,7 @@
 #include "pool/ingest/peers_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/ingest/replay_int.h"
+#include "pool/ingest/tenants_int.h"
 #include "pool/ingest/upload_int.h"
 #include "pool/pool_int.h"
 #include "pool/run/followups_int.h"
@@ -276,6 +277,24 @@ static bool check_record_key(struct submit *s, struct task_record *r)
     return true;
 }
 
+/* A refusal is final, so it needs the declarations as of the record's arrival. An admission may rest
+ * on those of five seconds before. False: the pod shuts down. */
+static bool check_tenant(struct submit *s, struct task_record *r)
+{
+    if (!span_is_null(r->reject))
+        return true;
+    bool foreign;
+    struct tenant_refusal refusal = tenants_check(s->pool, r, &foreign);
+    if (foreign) {
+        if (!refresh_names(s, r->polled_us - (span_is_null(refusal.detail) ? 5 * CLOCK_SECOND : 0)))
+            return false;
+        refusal = tenants_check(s->pool, r, &foreign);
+    }
+    if (!span_is_null(refusal.detail))
+        record_reject(r, REJECT_TENANT, refusal.place, refusal.detail);
+    return true;
+}
+
 /* Rejects what cannot be. False: the pod ends, and nothing was decided. */
 static bool check(struct submit *s, struct task_record *r)
 {
@@ -289,7 +308,8 @@ static bool check(struct submit *s, struct task_record *r)
             r->message.dedup = SPAN_LIT("task_id");
         if (!check_handler(s, r) || !check_record_key(s, r))
             return false;
-        return !span_is_null(r->reject) || !is_plan(s, r) || check_plan(s, r);
+        return (!span_is_null(r->reject) || !is_plan(s, r) || check_plan(s, r)) &&
+               check_tenant(s, r);
     case MESSAGE_SIGNAL:
     case MESSAGE_EVENT:
     case MESSAGE_CANCEL:

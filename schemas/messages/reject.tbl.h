@@ -18,6 +18,6 @@ REJECT(OUT_OF_RANGE, "out_of_range",
 REJECT(BAD_IDENTIFIER, "bad_identifier",
        "an identifier is too long or contains a character that is not allowed")
 REJECT(BAD_TIME, "bad_time", "a time is invalid or has no zone")
-REJECT(TENANT, "tenant_not_allowed", "the topic belongs to another tenant")
+REJECT(TENANT, "tenant_not_allowed", "the topic belongs to another tenant, or the tenant may not use the handler or tool")
 REJECT(NOT_AVRO, "not_avro", "a source's value or key does not match its Avro schema")
 REJECT(BAD_SCHEMA, "bad_schema", "a source's event names a schema that is missing, invalid or not Avro")

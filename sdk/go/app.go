@@ -230,6 +230,8 @@ type TaskOpts struct {
 	// When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both. One
 	// of never, cancel, failure, cancel_or_failure. Default: never.
 	RollbackOn string `option:"rollback_on"`
+	// The tenants that may start it, separated by commas. Empty or *: all.
+	Tenants string `option:"tenants"`
 	// END scripts/sdk-tables
 }
 

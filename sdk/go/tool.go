@@ -200,6 +200,9 @@ type ToolOpts struct {
 	ResultSchema string `option:"result_schema"`
 	// The address may be loopback, link-local or private.
 	AllowPrivate bool `option:"allow_private"`
+	// The tenants that may call it, separated by commas, or * for all. Empty: every tenant's tasks may, but no
+	// sender that is bound to a tenant may call it directly.
+	Tenants string `option:"tenants"`
 	// END scripts/sdk-tables
 }
 

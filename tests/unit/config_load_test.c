@@ -82,8 +82,9 @@ static void defaults_hold_together(void **state)
     assert_int_equal(cfg->log.level, CONFIG_LOG_INFO);
     assert_true(strlen(cfg->pod.name) > 0);
     assert_int_equal(cfg->n_tools, 0);
-    assert_int_equal(cfg->n_handlers, 1);
+    assert_int_equal(cfg->n_handlers, 2);
     assert_int_equal(config_handler(cfg, "plan")->kind, HANDLER_PLAN);
+    assert_non_null(config_handler(cfg, CONFIG_CALL_HANDLER));
     assert_null(config_handler(cfg, "nobody"));
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
     assert_true(config_has(cfg, 0, &errors));
@@ -541,7 +542,7 @@ static void a_declaration_is_kept(void **state)
  * Everything else is stored with the operations: whoever adds an option decides that here or in the
  * table. */
 static const char *const of_the_pod[] = {
-    "service",
+    "service", "tenants",
     "lookup",
     "start_timeout_ms",
     "mask",

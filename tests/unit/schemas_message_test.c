@@ -363,7 +363,8 @@ static void sentences_help(void **state)
         {"{\"type\":\"cancel\",\"task_id\":\"t\",\"handler\":\"h\"}",
          "a cancel has no field \"handler\""},
         {"{\"type\":\"cancle\",\"task_id\":\"t\"}",
-         "\"type\" must be submit, cancel, retry, signal or signal_or_start; did you mean \"cancel\"?"},
+         "\"type\" must be submit, call, cancel, retry, signal or signal_or_start; "
+         "did you mean \"cancel\"?"},
         {"{\"task_id\":\"t\",\"handler\":\"h\",\"zzzzzz\":3}",
          "a submission has no field \"zzzzzz\"; remove it or set ingest.ignore_unknown_fields"},
         {"{\"type\":\"retry\",\"task_id\":\"t\",\"from\":\"ship\"}",

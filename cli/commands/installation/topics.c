@@ -1,4 +1,6 @@
 // holdfast topics …: the topics of an installation.
+#include <string.h>
+
 #include "admin/installation/user_topics.h"
 #include "broker/routes.h"
 #include "cli/commands.h"
@@ -69,6 +71,24 @@ static int report(const struct invocation *inv, const struct broker_topic *topic
     return all ? EXIT_HOLDS : EXIT_HOLDS_NOT;
 }
 
+// Appends the tenants' topics that are missing. One whose name lacks the prefix belongs to its user,
+// who may be about to create it.
+static size_t add_tenant_topics(struct broker *broker, const struct config *cfg,
+                                struct broker_topic *wanted, size_t n, struct arena *arena)
+{
+    size_t users_n = 0;
+    const struct user_topic *users = user_topics_check(broker, cfg, arena, &users_n);
+    for (const struct user_topic *t = users; t < users + users_n; t++) {
+        struct span name = span_of(t->topic.name);
+        if (t->is_described && !t->state.exists && !span_is_null(tenant_of(cfg, name)) &&
+            span_starts_with(name, span_of(cfg->topics.prefix))) {
+            wanted[n] = wanted[BROKER_TASKS];
+            memcpy(wanted[n++].name, t->topic.name, sizeof t->topic.name);
+        }
+    }
+    return n;
+}
+
 static int topics(const struct invocation *inv, bool apply)
 {
     struct config *cfg CLEANUP(config_drop) = session_config(inv, CONFIG_NEEDS_KAFKA);
@@ -86,6 +106,8 @@ static int topics(const struct invocation *inv, bool apply)
     struct broker_topic_state *states = arena_array(arena, room, sizeof *states);
     struct broker_error error;
     size_t n = broker_configured_topics(cfg, (int32_t)shards, false, wanted);
+    if (apply && (cfg->ingest.tenants[0] != '\0' || cfg->ingest.control_tenants[0] != '\0'))
+        n = add_tenant_topics(broker, cfg, wanted, n, arena);
     enum broker_result result =
         apply ? broker_topics_apply(broker, wanted, n,
                                     (int)cfg->topics.replication_factor, ADMIN_MS, states, &error)

@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "cli/commands.h"
 #include "cli/commands/runs/exported_histories.h"
+#include "cli/commands/runs/replay_selection.h"
 #include "cli/dev/app.h"
 #include "cli/session.h"
 #include "pool/handlers/flow_check.h"
@@ -35,6 +36,8 @@ struct replay {
     const char *folder;              // of --export, or NULL
     const char *source;              // of --from, or NULL
     const struct json_value *filter; // NULL unless --failed
+    struct replay_selection selection;
+    const char *first_worker; // of those that are not skipped
     struct group *groups;
     size_t group_n;
     int64_t checked, diverged, others, states, bad_states, progress_us;
@@ -94,7 +97,7 @@ static const char *worker_of(const struct replay *r, const char *handler)
     const struct config_handler *h = config_handler(cfg, handler);
     if (h != NULL && h->kind == HANDLER_WORKER && !config_handler_undeclared(h))
         return h->worker;
-    return r->app != NULL ? r->app : cfg->workers[0].name;
+    return r->app != NULL ? r->app : r->first_worker;
 }
 
 static bool has_tool(const struct config *cfg, const char *name)
@@ -246,6 +249,11 @@ static bool check_tasks(struct replay *r, const struct json_value *const *contex
     return true;
 }
 
+static bool checks_programs(const struct replay *r)
+{
+    return r->selection.handler != NULL || (r->app == NULL && r->selection.service == NULL);
+}
+
 static bool check_batch(void *opaque, const struct json_value *const *contexts, size_t n,
                         struct arena *arena)
 {
@@ -256,8 +264,9 @@ static bool check_batch(void *opaque, const struct json_value *const *contexts, 
     size_t task_n = 0, program_n = 0;
     for (size_t i = 0; i < n; i++) {
         bool of_program = is_program(handler_of(r, contexts[i]));
-        if (of_program ? r->app != NULL || !flow_check_applies(contexts[i], arena)
-                       : r->workers == NULL) {
+        if (!selection_includes(&r->selection, cfg, field_text(contexts[i], "handler")) ||
+            (of_program ? !checks_programs(r) || !flow_check_applies(contexts[i], arena)
+                        : r->workers == NULL)) {
             r->others++;
             continue;
         }
@@ -386,6 +395,7 @@ static bool check_states(struct replay *r)
     for (size_t i = 0; i < cfg->n_handlers; i++)
         if (cfg->handlers[i].kind == HANDLER_WORKER && cfg->handlers[i].entity &&
             !config_handler_undeclared(&cfg->handlers[i]) &&
+            selection_includes(&r->selection, cfg, cfg->handlers[i].name) &&
             !admin_entity_states(r->admin, cfg->handlers[i].name, check_batch, r))
             return false;
     return true;
@@ -393,7 +403,10 @@ static bool check_states(struct replay *r)
 
 static bool check_database(struct replay *r)
 {
-    return admin_histories(r->admin, r->filter, r->app == NULL, check_batch, r, &r->others) &&
+    const struct json_value *filter = r->filter;
+    if (r->selection.handler != NULL)
+        filter = value_with_text(r->admin->arena, filter, "handler", span_of(r->selection.handler));
+    return admin_histories(r->admin, filter, checks_programs(r), check_batch, r, &r->others) &&
            (r->filter != NULL || check_states(r));
 }
 
@@ -460,17 +473,25 @@ int command_replay(struct invocation *inv)
         .folder = invocation_value(inv, "export"),
         .source = source,
         .filter = invocation_flag(inv, "failed") ? filter : NULL,
+        .selection = {invocation_value(inv, "handler"), invocation_value(inv, "service"),
+                      app_worker(inv)},
         .groups = arena_array(a.arena, MAX_GROUPS, sizeof(*r.groups)),
     };
     (void)signal(SIGPIPE, SIG_IGN); // of a program that has ended
     a.cfg = cfg;
-    if (cfg->n_workers > 0) {
+    if (selection_skip_workers(&r.selection, cfg, a.arena) > 0) {
+        for (size_t i = cfg->n_workers; i-- > 0;)
+            if (!cfg->workers[i].skipped)
+                r.first_worker = cfg->workers[i].name;
         r.workers = session_workers(cfg, r.app == NULL);
         if (r.workers == NULL)
             return EXIT_CANNOT_RUN;
         arena_defer(a.arena, stop_workers, r.workers);
         a.cfg = workers_config(r.workers);
     }
+    const char *problem = selection_problem(&r.selection, a.cfg, r.workers, a.arena);
+    if (problem != NULL)
+        return say_usage(inv, "%s", problem);
     r.checkers = arena_array(a.arena, a.cfg->n_handlers + 1, sizeof(struct flow_checker *));
     return check_runs(inv, &r);
 }

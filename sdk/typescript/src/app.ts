@@ -136,6 +136,8 @@ export interface TaskOptions<In> {
    * Default: never.
    */
   rollbackOn?: "never" | "cancel" | "failure" | "cancel_or_failure";
+  /** The tenants that may start it, separated by commas. Empty or *: all. */
+  tenants?: string;
   // END scripts/sdk-tables
   /** Any other option of [handler.NAME], in camelCase. */
   [option: string]: unknown;
@@ -311,6 +313,11 @@ export interface ToolOptions<In> {
   remoteCancelTool?: string;
   /** The address may be loopback, link-local or private. */
   allowPrivate?: boolean;
+  /**
+   * The tenants that may call it, separated by commas, or * for all. Empty: every tenant's tasks may, but no
+   * sender that is bound to a tenant may call it directly.
+   */
+  tenants?: string;
   // END scripts/sdk-tables
   /** Any other option of [tool.NAME], in camelCase. */
   [option: string]: unknown;

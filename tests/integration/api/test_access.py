@@ -19,6 +19,9 @@ SETTINGS = [
     "handler.job.mask=/pin",
     "tool.lost.kind=exec",
     "tool.lost.command=exit 1",
+    "tool.own.kind=exec",
+    "tool.own.command=sh -c cat",
+    "tool.own.tenants=beta",
 ]
 LOST = {"steps": [{"id": "pay", "tool": "lost", "request": {"amount": 12}}]}
 SCHEDULE = {"cron": "0 0 29 2 *", "handler": "job", "input": {"card": "4111", "report": "sales"}}
@@ -108,6 +111,32 @@ def test_a_scoped_token_works_in_its_tenant(console, other):
     run = console.await_run("own", "succeeded", "acme")
     assert console.call("getTask", "own", token=ACME)["tenant_id"] == "acme"
     console.call("retryRun", run["run_id"], body={"allow_succeeded": True}, token=BOTH)
+
+
+def test_a_scoped_token_calls_only_the_tools_that_list_its_tenant(console, other):
+    def refused(name, key, body):
+        return "tool.lost.tenants" in console.call(name, key, body, token=ACME, expect=400)["detail"]
+
+    call = {"type": "call", "task_id": "direct", "tool": "own", "tenant_id": "beta"}
+    console.call("submitTask", body=call, token=BOTH, expect=(201, 202))
+    console.await_run("direct", "succeeded", "beta")
+    plan = {"handler": "plan", "input": LOST}
+    assert refused("submitTask", "", {"type": "call", "task_id": "bound-call", "tool": "lost"})
+    assert refused("submitTask", "", {"task_id": "bound-plan"} | plan)
+    assert refused("signalTask", "bound-signal", {"name": "go", "signal_id": "1"} | plan)
+    assert refused("setSchedule", "bound-schedule", {"schedule": SCHEDULE | plan})
+    [operation] = console.call("getTask", "acme-task", token=ACME)["runs"][0]["operations"]
+    assert refused("compensateOperation", operation["operation_id"], {"tool": "lost", "request": {}})
+
+    def letter_after(previous):
+        def find():
+            return {one["id"] for one in console.pages("listDeadLetters") if one["key"] == "bound-call"} - {previous}
+
+        return wait_until(find, 60, "a rejection").pop()
+
+    first = letter_after(None)
+    console.call("replayDeadLetter", first, expect=(400, 202))
+    assert console.call("getDeadLetter", letter_after(first))["reason"] == "tenant_not_allowed"
 
 
 def test_a_scoped_token_gets_only_the_figures_of_its_tenant(console, other):

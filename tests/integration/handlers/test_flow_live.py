@@ -164,6 +164,16 @@ def test_replay_does_not_pass_a_handler_that_cannot_check(site, kind):
     assert "with the flow.h of this release" in refused.stderr
 
 
+def test_replay_of_one_handler_needs_no_code_of_the_others(site, monkeypatch):
+    start_pod(site, "plugin")
+    submit(site, "paid", PAY, WAIT)
+    await_parked(site, 1)
+    monkeypatch.setenv("FLOW_RELEASE", "first")
+    others = ["worker.app.command=exit 1", "handler.other.kind=exec", "handler.other.command=exit 1"]
+    done = site.holdfast("replay", "--json", "--handler", "job", *(f"--set={option}" for option in others))
+    assert json.loads(done.stdout)["checked"] == 1
+
+
 def test_replay_names_the_run_at_which_a_plugin_crashes(site, monkeypatch):
     start_pod(site, "plugin")
     submit(site, "paid", PAY, WAIT)

@@ -148,6 +148,20 @@ def test_replay_groups_divergent_runs_and_executes_nothing(deployment, code, gro
     assert Path(deployment.cluster.folder, "effects").read_text() == "." * 6
 
 
+def test_replay_checks_one_handler_or_service_and_starts_no_other_worker(deployment):
+    def checked(*flags):
+        done = deployment.replay("step", "--json", *flags, settings={"worker.other.command": "exit 1"})
+        report = json.loads(done.stdout or pytest.fail(done.stderr))
+        return done.returncode, report["checked"]
+
+    assert checked("--handler", "idle") == (0, 1)
+    assert checked("--handler", "order") == (1, 3)
+    assert checked("--service", "app") == (1, 4)
+    for option in "--handler", "--service":
+        done = deployment.replay("old", option, "typo")
+        assert done.returncode == 2 and "typo" in done.stderr
+
+
 @pytest.mark.full
 @pytest.mark.only("python", "connected")
 def test_replay_needs_only_a_read_only_login(deployment):

@@ -83,6 +83,16 @@ def test_repeatable_tools_and_schedules_that_drop_missed_times_are_listed(db):
     assert listed(db, 102) == [["set_price"], ["declared"]]
 
 
+def test_the_tools_that_plans_of_tenants_have_called_are_listed(db):
+    declare(db)
+    senders = {"release": ("acme", "acme.tasks/0/1"), "enqueued": ("acme", "sql:app"), "own": ("default", "tasks/0/1")}
+    for tool, (tenant, source) in senders.items():
+        db.submit(task=tool, tenant=tenant, source=source)
+        [run] = db.claim("pod")
+        commit(db, run, intents=[intent(run, "a", tool=tool)])
+    assert listed(db, 102) == [["release"]]
+
+
 def test_the_topics_of_sources_are_listed(db):
     call(db, "declare_sources", topics=["shop.orders"])
     assert listed(db, 102) == [["shop.orders"]]

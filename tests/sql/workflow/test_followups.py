@@ -71,6 +71,20 @@ def test_an_unknown_handler_fails_the_operation(db, parent):
     assert woken.operations[0]["result"]["reason"] == "unknown_handler"
 
 
+def test_a_handler_of_other_tenants_fails_the_operation(db, parent):
+    declare(db, "private", tenants="network, billing")
+    spawn(db, parent, "a", handler="private")
+    [woken] = claim(db)
+    assert woken.operations[0]["result"]["reason"] == "tenant_not_allowed"
+
+
+@pytest.mark.parametrize("tenants", ["*", "network, acme"])
+def test_a_handler_that_lists_the_tenant_starts(db, parent, tenants):
+    declare(db, "private", tenants=tenants)
+    spawn(db, parent, "a", handler="private")
+    assert [run.handler for run in claim(db)] == ["private"]
+
+
 @pytest.mark.parametrize("mode", [{}, {"resume": True}, {"fresh": True}])
 def test_retrying_the_parent_retries_the_child_in_the_same_mode(db, parent, mode):
     spawn(db, parent, "a")

@@ -10,6 +10,7 @@
 -- With "operations" (up to 200 IDs), it maps each to {undo, sent}: its undo_report(), and its listed_request() if
 -- "requests" is true and the login is an operator.
 -- With "tool", it is {declaration}: what the pods last registered.
+-- With "tenants_of" and "kind", it is {tenants}: that option of the handler or tool.
 -- With "letters", it is applied_replays().
 -- With "filter", it is {unmatched}: see unmatched_filters().
 -- run.superseded: an invalid submission came after the run's last change, and was meant for the run's handler.
@@ -56,9 +57,14 @@ BEGIN
     ELSIF p_query ? 'filter' THEN
         RETURN QUERY SELECT jsonb_build_object('unmatched', @schema@.unmatched_filters(p_query));
         RETURN;
+    ELSIF p_query ? 'tenants_of' THEN
+        RETURN QUERY
+        SELECT jsonb_build_object('tenants', (SELECT g.declaration -> 'tenants' FROM @schema@.registry g
+                                               WHERE g.kind = p_query ->> 'kind' AND g.name = p_query ->> 'tenants_of'));
+        RETURN;
     ELSIF p_query ? 'tool' THEN
         RETURN QUERY
-        SELECT jsonb_build_object('declaration', (SELECT g.declaration - 'result_schema' FROM @schema@.registry g
+        SELECT jsonb_build_object('declaration', (SELECT g.declaration - 'result_schema' - 'tenants' FROM @schema@.registry g
                                                    WHERE g.kind = 'tool' AND g.name = p_query ->> 'tool'));
         RETURN;
     END IF;

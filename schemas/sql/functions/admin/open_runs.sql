@@ -28,6 +28,7 @@ END $$;
 --
 -- {runs}: up to 20000 IDs above {after}, in order, of the open runs that an application with {handlers} must be able to
 -- continue. That includes handlers which the last build to serve them declared together with one of these.
+-- With {handler}, they are those of that handler only.
 -- {others}: open runs of other handlers in the same range. Runs that have yet to be admitted are left out.
 -- With {failed: true}, the runs are instead those that failed since {ended_since} and can be retried. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_open_runs(p_query jsonb)
@@ -48,6 +49,9 @@ BEGIN
         SELECT x.name FROM (SELECT DISTINCT ON (n.name) n.name, b.handlers
                               FROM @schema@.pod_builds b, unnest(b.handlers) AS n(name) ORDER BY n.name, b.since DESC) x
          WHERE x.handlers && v_handlers);
+    IF p_query ? 'handler' THEN
+        v_handlers := ARRAY[p_query ->> 'handler'];
+    END IF;
     RETURN QUERY
     SELECT jsonb_build_object('runs', coalesce(jsonb_agg(p.run_id ORDER BY p.run_id) FILTER (WHERE p.ours), '[]'),
                               'others', count(*) FILTER (WHERE NOT p.ours),

@@ -74,6 +74,17 @@ BEGIN
                 ELSE 'retry' END;
 END $$;
 
+-- may_start_child: whether the handler admits the tenant. An event that is an undo is exempt.
+CREATE OR REPLACE FUNCTION @schema@.may_start_child(p_operation_id text, p_tenant text, p_handler text) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF (SELECT @schema@.admits_tenant(g.declaration, p_tenant) FROM @schema@.registry g
+        WHERE g.kind = 'handler' AND g.name = p_handler) IS NOT FALSE THEN
+        RETURN true;
+    END IF;
+    RETURN (SELECT o.compensates IS NOT NULL FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_id);
+END $$;
+
 -- start_children: p_run_ids, p_places and p_inputs are parallel to p_ids; see followups_apply().
 CREATE OR REPLACE FUNCTION @schema@.start_children(p_ids bigint[], p_run_ids uuid[], p_places text[], p_inputs jsonb[],
     OUT o_done bigint[], OUT o_runs uuid[])
@@ -93,7 +104,9 @@ BEGIN
               WHEN p_places[i.n] <> 'run/' || coalesce(q.first_run_id, p_run_ids[i.n]) || '/input' THEN NULL
               WHEN NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = q.options ->> 'handler')
                   THEN 'reject'
-              WHEN q.last_run_id IS NULL THEN 'create'
+              WHEN q.last_run_id IS NULL
+                  THEN CASE WHEN @schema@.may_start_child(q.operation_id, q.tenant_id, q.options ->> 'handler')
+                            THEN 'create' ELSE 'reject' END
               ELSE @schema@.existing_child_action(q.operation_id, q.last_run_id) END AS action
           FROM @schema@.child_requests(v_locked) q, array_position(p_ids, q.id) AS i(n) OFFSET 0) d
     WHERE d.action IS NOT NULL;
@@ -140,7 +153,8 @@ BEGIN
 END $$;
 
 -- link_children: ties the operations of p_ids to the last runs of their child tasks. Detached children and p_rejected are
--- settled at once. The latter have an unknown handler or, if they are in p_continued, a changed request. Returns the parents that woke.
+-- settled at once. The latter have a handler that is unknown or does not admit their tenant or, if they are in p_continued,
+-- a changed request. Returns the parents that woke.
 CREATE OR REPLACE FUNCTION @schema@.link_children(p_t timestamptz, p_ids bigint[], p_rejected bigint[], p_continued bigint[])
 RETURNS uuid[]
 LANGUAGE plpgsql VOLATILE AS $$
@@ -165,6 +179,10 @@ BEGIN
                 array_agg(CASE WHEN q.id = ANY (p_rejected) THEN 'failed_final' ELSE 'succeeded' END), NULL,
                 array_agg(CASE WHEN q.id = ANY (p_continued) THEN jsonb_build_object('reason', 'child_continued', 'detail',
                     'the child has continued as new, so its request cannot change; raise effect_version to start another child')
+                               WHEN q.id = ANY (p_rejected)
+                                    AND NOT @schema@.may_start_child(q.operation_id, q.tenant_id, q.options ->> 'handler')
+                                   THEN jsonb_build_object('reason', 'tenant_not_allowed',
+                                                           'detail', @schema@.tenant_refusal(q.tenant_id, q.options ->> 'handler'))
                                WHEN q.id = ANY (p_rejected) THEN jsonb_build_object('reason', 'unknown_handler',
                     'detail', format('no pod has declared the handler "%s"', q.options ->> 'handler')) END), NULL)
             FROM @schema@.child_requests(p_ids) q WHERE q.id = ANY (p_rejected) OR q.options -> 'detached' = 'true');

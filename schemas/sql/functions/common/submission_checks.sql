@@ -23,6 +23,18 @@ LANGUAGE sql IMMUTABLE AS $$
 SELECT 'holdfast.call'
 $$;
 
+-- admits_tenant: whether the option `tenants` of a registered declaration lets the tenant use the handler or tool.
+CREATE OR REPLACE FUNCTION @schema@.admits_tenant(p_declaration jsonb, p_tenant text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+SELECT coalesce(string_to_array(translate(p_declaration ->> 'tenants', E' \t', ''), ',') && ARRAY[p_tenant, '*'], true)
+$$;
+
+-- tenant_refusal: why a tenant may not start a handler.
+CREATE OR REPLACE FUNCTION @schema@.tenant_refusal(p_tenant text, p_handler text) RETURNS text
+LANGUAGE sql STABLE AS $$
+SELECT format('tenant "%s" may not start the handler "%s"; add it to handler.%2$s.tenants', p_tenant, p_handler)
+$$;
+
 -- submission_error: why these fields do not make a valid task, or NULL. The rules are those of a task record. Internal.
 CREATE OR REPLACE FUNCTION @schema@.submission_error(p_tenant text, p_handler text, p_input jsonb, p_priority integer,
     p_max_attempts integer) RETURNS text
@@ -30,13 +42,16 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_longest integer;
     v_total   bigint;
+    v_admits  boolean := (SELECT @schema@.admits_tenant(g.declaration, p_tenant) FROM @schema@.registry g
+                          WHERE g.kind = 'handler' AND g.name = p_handler);
 BEGIN
     SELECT max(d.n), sum(d.n) FILTER (WHERE d.n > 32) INTO v_longest, v_total
     FROM jsonb_path_query(p_input, 'strict $.**{0 to 63} ? (@.type() == "number")') AS x(value),
          length(replace(ltrim(x.value::text, '-0'), '.', '')) AS d(n);
     RETURN CASE
         WHEN (p_tenant ~ '^[A-Za-z0-9_.:-]{1,64}$') IS NOT TRUE THEN 'tenant_id must be 1 to 64 characters of A-Z a-z 0-9 _ . : -'
-        WHEN NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = p_handler)
+        WHEN NOT v_admits THEN @schema@.tenant_refusal(p_tenant, p_handler)
+        WHEN v_admits IS NULL
             THEN format('no pod has declared the handler "%s"; check the name, or start a pod or worker with it first', p_handler)
         WHEN jsonb_typeof(p_input) IS DISTINCT FROM 'object' THEN 'input must be a JSON object'
         WHEN p_handler = @schema@.call_handler() AND NOT p_input ? '$sealed'

@@ -105,6 +105,34 @@ BEGIN
     END IF;
 END $$;
 
+-- directly_called_tools: returns the tools that plans have called for senders that may be bound to a tenant, among the
+-- last 100,000 requests. The database knows the tenants' topics from the pods' reports. It does not know a token's
+-- tenants, but the API names the sender of each request.
+CREATE OR REPLACE FUNCTION @schema@.directly_called_tools() RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_topics text[]; -- NULL: not known
+BEGIN
+    IF to_regclass('@schema@.pod_reports') IS NOT NULL THEN
+        SELECT array_agg(trim(split_part(pair, '=', 1))) INTO v_topics
+        FROM @schema@.pod_reports report, jsonb_extract_path(to_jsonb(report), 'config', 'settings') settings,
+             string_to_table(concat(settings ->> 'ingest.tenants', ',', settings ->> 'ingest.control_tenants'), ',') pair
+        WHERE settings ? 'ingest.tenants';
+    END IF;
+    RETURN ARRAY(
+        SELECT DISTINCT op.tool_name
+        FROM (SELECT * FROM @schema@.requests latest ORDER BY latest.created_at DESC LIMIT 100000) request
+        CROSS JOIN LATERAL (SELECT FROM @schema@.agent_runs run
+                            WHERE run.run_id = request.run_id AND run.handler = 'plan' OFFSET 0) plan
+        CROSS JOIN LATERAL (SELECT one.tool_name FROM @schema@.tool_operations one
+                            WHERE one.run_id = request.run_id AND one.compensates IS NULL OFFSET 0) op
+        WHERE request.verb = 'submit' AND request.outcome = 'created'
+          AND (split_part(request.source, '/', 1) = ANY (array_remove(v_topics, ''))
+               OR (request.tenant_id <> 'default' AND request.source NOT LIKE 'sql:%'
+                   AND coalesce(request.requested_by NOT LIKE 'source.%', v_topics IS NULL)))
+        ORDER BY 1);
+END $$;
+
 -- changes_of_0_11: the rows of upgrade_changes() for an upgrade from a release before 0.11.0.
 CREATE OR REPLACE FUNCTION @schema@.changes_of_0_11()
 RETURNS TABLE (subject text, names text[], step text)
@@ -122,6 +150,11 @@ BEGIN
                    WHERE handler.kind = 'handler' AND handler.declaration ->> 'rollback_on' <> 'never')
            OR EXISTS (SELECT FROM @schema@.tool_operations op WHERE op.tool_name = 'holdfast.undo'))
     HAVING count(*) > 0;
+    RETURN QUERY
+    SELECT 'tools that the plans of tenants have called', tools,
+           'A sender that is bound to a tenant, by its topic or token, can now call a tool only if the option tenants '
+           'lists that tenant or is *. Set it in the configuration that the upgraded pods start with.'
+    FROM @schema@.directly_called_tools() tools WHERE tools <> '{}';
     RETURN QUERY
     SELECT 'safe_to_repeat tools', array_agg(used.name ORDER BY used.name),
            'A call is no longer sent again after its run was cancelled. Detach a call that must finish all the same.'

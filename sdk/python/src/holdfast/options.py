@@ -93,6 +93,8 @@ class TaskOptions(TypedDict, total=False):
     rollback_on: Literal["never", "cancel", "failure", "cancel_or_failure"]
     """When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both.
     Default: never."""
+    tenants: str
+    """The tenants that may start it, separated by commas. Empty or *: all."""
     # END scripts/sdk-tables
 
 
@@ -100,6 +102,7 @@ class TransactionalToolOptions(TypedDict, total=False):
     max_in_flight: int
     """Calls at a time on each pod. Default: 8, because each takes a connection from the application's pool."""
     hold_on_failure: bool
+    tenants: str
     needs_no_undo: bool
     max_in_flight_total: int
     max_response_bytes: int
@@ -247,4 +250,7 @@ class ToolOptions(TypedDict, total=False):
     type."""
     allow_private: bool
     """The address may be loopback, link-local or private."""
+    tenants: str
+    """The tenants that may call it, separated by commas, or * for all. Empty: every tenant's tasks may, but no
+    sender that is bound to a tenant may call it directly."""
     # END scripts/sdk-tables

@@ -13,7 +13,7 @@ import { type Reply, Results, type Table } from "./results.js";
 type Budget = "budget" | "totalBudget" | "keyBudget" | "budgetOf" | "budgetDefault" | "budgetOfResult" | "budgetPeriodMs" | "keyBy";
 type Limit = "timeout" | "maxInFlightTotal" | "maxResponseBytes" | "ratePerS" | "rateBurst" | "escalateAfterMs" | "holdOnFailure";
 
-export interface TransactionalToolOptions<In> extends Pick<ToolOptions<In>, Limit | Budget | "input" | "compensate" | "needsNoUndo" | "approval" | "approvalTimeout"> {
+export interface TransactionalToolOptions<In> extends Pick<ToolOptions<In>, Limit | Budget | "input" | "compensate" | "needsNoUndo" | "tenants" | "approval" | "approvalTimeout"> {
   /** From this attempt on, an error fails the call. Default: the limit of the run. */
   maxAttempts?: number;
   /** How long a call can be resent, and so how long its result is kept. Default "7d". */

@@ -56,4 +56,5 @@ HFI_OPTION(TEXT, remote_cancel_tool, "remote_cancel_tool")
 HFI_OPTION(TEXT, remote_cancel_request, "remote_cancel_request")
 HFI_OPTION(TEXT, result_schema, "result_schema")
 HFI_OPTION(BOOL, allow_private, "allow_private")
+HFI_OPTION(TEXT, tenants, "tenants")
 // END scripts/sdk-tables

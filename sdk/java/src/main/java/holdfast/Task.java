@@ -290,5 +290,10 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
     public Task<I, O> onDiverged(String value) {
         return with("on_diverged", value);
     }
+
+    /** The tenants that may start it, separated by commas. Empty or *: all. */
+    public Task<I, O> tenants(String value) {
+        return with("tenants", value);
+    }
     // END scripts/sdk-tables
 }

@@ -412,5 +412,13 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
     public Tool<I, O> allowPrivate() {
         return with("allow_private", true);
     }
+
+    /**
+     * The tenants that may call it, separated by commas, or * for all. Empty: every tenant's tasks may, but no
+     * sender that is bound to a tenant may call it directly.
+     */
+    public Tool<I, O> tenants(String value) {
+        return with("tenants", value);
+    }
     // END scripts/sdk-tables
 }
