@@ -89,6 +89,18 @@ static void a_result_above_the_limits_is_a_success_without_it(void **)
     expect(op, omitted, "found {");
 }
 
+static void a_call_starts_only_in_time_also_without_a_timeout(void **)
+{
+    struct hfi_op *late = hfi_op_new(), *of_earlier_pod = hfi_op_new();
+    assert_true(hfi_op_load(late, "{\"timeout_ms\":60000,\"start_before_ms\":5}"));
+    assert_int_equal(late->start_before_ms, 5);
+    assert_true(hfi_op_load(of_earlier_pod, "{\"start_before_ms\":9000000000000}"));
+    assert_int_equal(of_earlier_pod->start_before_ms, 9000000000000);
+    assert_false(hf_should_stop(&of_earlier_pod->shown));
+    hf_op_free(&late->shown);
+    hf_op_free(&of_earlier_pod->shown);
+}
+
 static void pay(struct hf_op *op)
 {
     hf_done(op, NULL);
@@ -120,6 +132,7 @@ int main(void)
         cmocka_unit_test(each_outcome_has_its_verb_in_a_call_and_in_a_lookup),
         cmocka_unit_test(after_a_mistake_only_a_report_of_no_effect_stands),
         cmocka_unit_test(a_result_above_the_limits_is_a_success_without_it),
+        cmocka_unit_test(a_call_starts_only_in_time_also_without_a_timeout),
         cmocka_unit_test(only_options_that_are_set_are_declared_and_a_name_is_unique),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -96,6 +96,21 @@ HFI_PRIVATE yyjson_val *hfi_known_field(yyjson_val *object, const char *key)
     return yyjson_is_null(field) ? NULL : field;
 }
 
+/* The pod's timeout is running, so a call may wait for a thread for only a quarter of it. A lookup
+ * has no start_before_ms, and a pod of 0.10.0 sends no timeout_ms. */
+HFI_PRIVATE void hfi_op_set_times(struct hfi_op *op, yyjson_val *call)
+{
+    int64_t now_ms = hfi_unix_ms();
+    int64_t timeout_ms = hfi_integer_field(call, "timeout_ms");
+    int64_t limit_ms = hfi_integer_field(call, "start_before_ms");
+    if (timeout_ms > 0) {
+        op->stop.deadline_ms = now_ms + timeout_ms;
+        op->start_before_ms = now_ms + timeout_ms / 4;
+    }
+    if (limit_ms > 0 && limit_ms < op->start_before_ms)
+        op->start_before_ms = limit_ms;
+}
+
 /* Reads the body of `invoke` or `lookup`. False if it is not JSON, or there is no memory. */
 HFI_PRIVATE bool hfi_op_load(struct hfi_op *loaded, const char *json)
 {
@@ -117,14 +132,7 @@ HFI_PRIVATE bool hfi_op_load(struct hfi_op *loaded, const char *json)
     op->traceparent = hfi_string_field(call, "traceparent");
     op->attempt = hfi_integer_field(call, "attempt");
 
-    /* The pod's timeout is running, so most of it is kept for the function. */
-    int64_t now_ms = hfi_unix_ms();
-    int64_t timeout_ms = hfi_integer_field(call, "timeout_ms");
-    int64_t limit_ms = hfi_integer_field(call, "start_before_ms");
-    loaded->stop.deadline_ms = now_ms + timeout_ms;
-    loaded->start_before_ms = now_ms + timeout_ms / 4;
-    if (!loaded->is_lookup && limit_ms < loaded->start_before_ms)
-        loaded->start_before_ms = limit_ms;
+    hfi_op_set_times(loaded, call);
     return call != NULL && hfi_scope_mistake(&loaded->scope) == NULL;
 }
 
