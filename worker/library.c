@@ -61,10 +61,13 @@ const char *library_load(const char *path, struct library *ret)
     return ret->exports->step == NULL ? "holdfast_plugin.step is NULL" : NULL;
 }
 
-const char *library_check(const char *path)
+const char *library_load_worker(const char *path, struct library *ret)
 {
-    struct library unused;
-    return library_load(path, &unused);
+    const char *error = library_load(path, ret);
+    if (ret->handle != NULL && ret->worker == NULL)
+        return "the library does not export holdfast_worker; include holdfast/worker.h, or load it "
+               "with [handler.NAME]";
+    return error;
 }
 
 static void add_digest(const char *path, struct text *digests)

@@ -15,8 +15,8 @@ struct library {
 
 /* Returns an error message or NULL. Executes the library's constructors, but not its open(). */
 const char *library_load(const char *path, struct library *ret);
-/* The same, for a process that will not use the library. */
-const char *library_check(const char *path);
+/* The same for worker.NAME.library. */
+const char *library_load_worker(const char *path, struct library *ret);
 
 /* Replaces the pages of the library, and of those that it has loaded from its folder or below, with
  * a private copy, so that overwriting the files no longer affects the process. Also sets the

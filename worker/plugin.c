@@ -18,10 +18,7 @@
 const char *plugin_load(struct worker *w)
 {
     struct library library;
-    const char *error = library_load(w->config->library, &library);
-    if (library.handle != NULL && library.worker == NULL)
-        return "the library does not export holdfast_worker; include holdfast/worker.h, or load it "
-               "with [handler.NAME]";
+    const char *error = library_load_worker(w->config->library, &library);
     if (error != NULL)
         return error;
     bool serves = w->all->purpose == WORKERS_SERVE;

@@ -15,9 +15,9 @@ static void check_program(struct doctor *d, const char *section, const char *nam
               "%s does not exist or is not executable", missing);
 }
 
-static void check_library(struct doctor *d, const char *section, const char *name, const char *path)
+/* `error` is the result of loading it. */
+static void check_library(struct doctor *d, const char *section, const char *name, const char *error)
 {
-    const char *error = path[0] != '\0' ? library_check(path) : NULL;
     if (error != NULL)
         found(d, VERDICT_FAIL, arena_printf(d->arena, "%s.%s.library", section, name),
               "install the library or correct its path; run doctor where the pods run",
@@ -27,15 +27,19 @@ static void check_library(struct doctor *d, const char *section, const char *nam
 void check_programs(struct doctor *d)
 {
     const struct config *cfg = d->cfg;
+    struct library unused;
     for (size_t i = 0; i < cfg->n_workers; i++)
         check_program(d, "worker", cfg->workers[i].name, cfg->workers[i].command);
     for (size_t i = 0; i < cfg->n_handlers; i++)
         check_program(d, "handler", cfg->handlers[i].name, cfg->handlers[i].command);
     for (size_t i = 0; i < cfg->n_handlers && cfg->pool.enabled; i++)
         if (cfg->handlers[i].kind == HANDLER_PLUGIN)
-            check_library(d, "handler", cfg->handlers[i].name, cfg->handlers[i].library);
+            check_library(d, "handler", cfg->handlers[i].name,
+                          library_load(cfg->handlers[i].library, &unused));
     for (size_t i = 0; i < cfg->n_workers; i++)
-        check_library(d, "worker", cfg->workers[i].name, cfg->workers[i].library);
+        if (cfg->workers[i].library[0] != '\0')
+            check_library(d, "worker", cfg->workers[i].name,
+                          library_load_worker(cfg->workers[i].library, &unused));
     for (size_t i = 0; i < cfg->n_tools; i++)
         check_program(d, "tool", cfg->tools[i].name, cfg->tools[i].command);
 }

@@ -202,6 +202,12 @@ def test_a_bad_configuration_stops_the_pod(own_site, text, error):
     assert error in own_site.cli("run", config=config, code=2)
 
 
+def test_doctor_loads_a_workers_library(own_site):
+    text = worker(own_site, "plugin") + f"[worker.d]\nlibrary = {own_site.build}/tests/libflow_cases.so\n"
+    checks = json.dumps(own_site.doctor_checks(config=own_site.write_config(text)))
+    assert ("worker.c.library" in checks, "worker.d.library" in checks) == (False, True)
+
+
 @pytest.mark.parametrize("form", FORMS)
 def test_a_failed_open_stops_the_pod(own_site, form):
     config = own_site.write_config(worker(own_site, form, "missing"))
