@@ -16,7 +16,8 @@ static void check_program(struct doctor *d, const char *section, const char *nam
 }
 
 /* `error` is the result of loading it. */
-static void check_library(struct doctor *d, const char *section, const char *name, const char *error)
+static void check_library(struct doctor *d, const char *section, const char *name,
+                          const char *error)
 {
     if (error != NULL)
         found(d, VERDICT_FAIL, arena_printf(d->arena, "%s.%s.library", section, name),

@@ -15,7 +15,7 @@ struct hfi_stop {
 };
 
 struct hfi_op {
-    struct hf_op shown;        /* first, so that the two can be cast */
+    struct hf_op shown; /* first, so that the two can be cast */
     struct hfi_stop stop;
     struct hfi_scope scope;
     struct hfi_op *next; /* in the queue */
