@@ -76,8 +76,15 @@ void config_apply_handler_kind(struct loading *l, struct config_handler *h)
         config_error(l, section, "final_exits needs kind = command");
     if (h->build[0] != '\0' && h->kind == HANDLER_WORKER)
         config_error(l, section, "an SDK task has the build of its worker; set worker.NAME.build");
+    else if (h->build[0] != '\0' && h->worker[0] != '\0')
+        config_error(l, section, "it has the build of its worker; set worker.%s.build", h->worker);
     else if (strlen(h->build) > BUILD_MAX_CHARACTERS)
         config_error(l, section, "build may have at most %d characters", BUILD_MAX_CHARACTERS);
+    if (h->pinned && h->build[0] == '\0' && h->worker[0] == '\0' && !is_plugin &&
+        h->kind != HANDLER_WORKER)
+        config_error(l, section, "pinned needs build, which names the version of the code");
+    if (h->kind != HANDLER_WORKER && strlen(h->service) > NAME_MAX_CHARACTERS)
+        config_error(l, section, "service may have at most %d characters", NAME_MAX_CHARACTERS);
     if (is_command && h->command[0] == '\0')
         config_error(l, section, "kind = command needs a command");
     if ((is_http || is_plugin) && h->command[0] != '\0')

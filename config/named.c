@@ -165,6 +165,7 @@ static void apply_built_in(struct loading *l, const char *name, struct config_ha
     apply(l, "handler", name, handler);
     handler->name = name;
     handler->kind = HANDLER_PLAN;
+    handler->worker = "";
     config_apply_handler_defaults(l, handler);
 }
 

@@ -255,11 +255,13 @@ NAMED(handler, signal_window, INT, "100000", 1, 100000, "", 0,
       "How many waiting signals of each name a context shows. A small number keeps a long [mailbox](handlers.md#consuming-signals) cheap. The SDKs set it themselves")
 NAMED(handler, on_diverged, CHOICE, "wait", 0, 0, "fail|wait", SDK,
       "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/deploying.md)")
+NAMED(handler, pinned, BOOL, "false", 0, 0, "", SDK,
+      "A run, and the function tools of its service, execute only on [the build that began it](../guides/deploying.md#code-that-must-not-change-under-a-run)")
 NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", SDK,
       "When a run is [rolled back](../operations/managing-runs.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
 NAMED(handler, tenants, TEXT, "", 0, 0, "", SDK, "The tenants that may start it, separated by commas. Empty or *: all")
 NAMED(handler, service, TEXT, "", 0, 0, "", 0,
-      "With kind = worker: the [service](workers.md#settings-that-need-a-name) that must declare it. A build of that service without it is refused")
+      "With kind = worker: the [service](workers.md#settings-that-need-a-name) that must declare it. A build of that service without it is refused. Otherwise: the service that a [ramp](../guides/deploying.md#a-risky-deploy) names; empty: the handler's name")
 NAMED(handler, mask, TEXT, "", 0, 0, "", SDK | UNTYPED,
       "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas. These values are hidden from operators")
 
@@ -310,7 +312,7 @@ NAMED(worker, key_file, TEXT, "", 0, 0, "", 0, "The PEM private key of cert_file
 NAMED(worker, allow_plaintext, BOOL, "false", 0, 0, "", 0, "Allow tcp:// on an address other than loopback, for a network that encrypts by itself")
 NAMED(worker, env, TEXT, "", 0, 0, "", 0,
       "Comma-separated environment variables that it inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ")
-NAMED(worker, build, TEXT, "", 0, 0, "", 0, "Build ID, up to 100 characters; it must change whenever the code does. Empty: derived from the code")
+NAMED(worker, build, TEXT, "", 0, 0, "", 0, "[Build ID](../guides/deploying.md#build-ids) of the processes that name none, up to 100 characters; it must change whenever the code does. Empty: derived from the code")
 NAMED(worker, processes, INT, "1", 1, 256, "", 0, "Processes per pod; each executes many runs at once")
 NAMED(worker, max_memory_bytes, INT, "0", 0, 1099511627776, "bytes", 0, "A process that uses more, with its subprocesses, finishes its work and is replaced. 0: no limit")
 NAMED(worker, start_timeout_ms, INT, "60000", 100, 3600000, "ms", 0, "How long a process may take to declare its tasks")

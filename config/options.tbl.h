@@ -64,6 +64,8 @@ OPTION(topics, settings, TEXT, "", 0, 0, "", 0,
 OPTION(pod, name, TEXT, "", 0, 0, "", 0, "Name of this pod in logs and as owner of leases. Empty: host name and process id")
 OPTION(pod, development, BOOL, "false", 0, 0, "", 0,
        "Allow setups that can lose data: a single Kafka broker, fsync off, or the embedded broker")
+OPTION(pod, newest_build_only, BOOL, "false", 0, 0, "", 0,
+       "Set by `holdfast up`: of the connected builds of a service, only the one that started last gets work, and no task is pinned")
 OPTION(pod, oom_kill_percent, INT, "95", 0, 99, "", 0,
        "Share of the container's memory limit at which the pod [kills its largest child process](../operations/deployment.md#memory-limits), where the kernel would kill them all. 0: never")
 

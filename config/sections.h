@@ -41,6 +41,7 @@ struct config_topics {
 struct config_pod {
     const char *name; /* never empty: host-pid when not set */
     bool development;
+    bool newest_build_only;
     int64_t oom_kill_percent;
 };
 
@@ -455,6 +456,7 @@ struct config_handler {
     int64_t max_in_flight;
     struct config_statuses final_exits;
     const char *build;
+    bool pinned;
     bool time_skipping;
     const char *library;
     const char *argument;

@@ -88,7 +88,8 @@ static const char *owner(struct loading *l, const char *section, bool is_worker_
                          ? "; an agent's read-only tools are steps and cannot be configured"
                          : "");
     const struct setting *service = config_setting(l->cfg, section, "service");
-    if (!is_worker_kind && service != NULL && service->value[0] != '\0')
+    if (!is_worker_kind && strncmp(section, "tool.", 5) == 0 && service != NULL &&
+        service->value[0] != '\0')
         config_error(l, section, "service needs kind = worker");
     if (is_worker_kind && (config_setting(l->cfg, section, "command") != NULL ||
                            config_setting(l->cfg, section, "url") != NULL))

@@ -8,9 +8,15 @@
 #include "fence/calls/presence.h"
 #include "fence/poll_filter.h"
 #include "pool/expectations_int.h"
+#include "pool/handlers/plugin_int.h"
 #include "worker/worker.h"
 
 enum { LIVE_MS = 12000, MISSED_SWEEPS = 3, ADMIT_MS = 5000 };
+
+static bool is_pinned(const struct config *cfg, const struct config_handler *h)
+{
+    return h->pinned && !cfg->pod.newest_build_only;
+}
 
 static struct json_node *describe(const struct worker_build *build, struct json_builder *b)
 {
@@ -19,6 +25,7 @@ static struct json_node *describe(const struct worker_build *build, struct json_
     worker_build_id(build, id);
     struct json_node *handlers = json_new_array(b);
     struct json_node *waits = json_new_array(b);
+    struct json_node *pinned = json_new_array(b);
     struct json_node *tools = json_new_array(b);
     struct json_node *windows = json_new_object(b);
     for (size_t i = 0; cfg->pool.enabled && i < cfg->n_handlers; i++) {
@@ -27,6 +34,8 @@ static struct json_node *describe(const struct worker_build *build, struct json_
         json_put_integer(b, windows, h->name, h->signal_window);
         if (h->on_diverged == ON_DIVERGED_WAIT)
             json_push(b, waits, json_new_text(b, span_of(h->name)));
+        if (is_pinned(cfg, h))
+            json_push(b, pinned, json_new_text(b, span_of(h->name)));
     }
     for (size_t i = 0; cfg->dispatch.enabled && i < cfg->n_tools; i++)
         json_push(b, tools, json_new_text(b, span_of(cfg->tools[i].name)));
@@ -36,8 +45,60 @@ static struct json_node *describe(const struct worker_build *build, struct json_
     json_put_text(b, o, "build", span_of(id));
     json_put_node(b, o, "handlers", handlers);
     json_put_node(b, o, "waits", waits);
+    json_put_node(b, o, "pinned", pinned);
     json_put_node(b, o, "tools", tools);
     json_put_node(b, o, "signal_windows", windows);
+    return o;
+}
+
+/* The build of the worker in C that declares a handler, or NULL. */
+static const struct worker_build *declaring_build(const struct pool *p,
+                                                  const struct config_handler *h)
+{
+    return h->worker[0] != '\0' ? workers_build_of(p->sdk_workers, h->worker) : NULL;
+}
+
+const char *builds_of_program(const struct pool *p, const struct config_handler *h,
+                              struct arena *arena)
+{
+    if (h->kind == HANDLER_WORKER)
+        return "";
+    const struct worker_build *declaring = declaring_build(p, h);
+    if (declaring == NULL)
+        return h->build[0] == '\0' && h->kind == HANDLER_PLUGIN ? plugin_digest(p, h) : h->build;
+    char *id = arena_alloc(arena, WORKER_BUILD_SIZE);
+    worker_build_id(declaring, id);
+    return id;
+}
+
+static const char *service_of_program(const struct pool *p, const struct config_handler *h)
+{
+    const struct worker_build *declaring = declaring_build(p, h);
+    if (declaring != NULL)
+        return declaring->service[0] != '\0' ? declaring->service : h->worker;
+    return h->service[0] != '\0' ? h->service : h->name;
+}
+
+/* NULL unless it is a handler without an SDK that has a build. */
+static struct json_node *describe_program(const struct pool *p, const struct config_handler *h,
+                                          struct json_builder *b, struct arena *arena)
+{
+    const char *build = builds_of_program(p, h, arena);
+    if (build[0] == '\0')
+        return NULL;
+    struct json_node *o = json_new_object(b);
+    struct json_node *handlers = json_new_array(b), *pinned = json_new_array(b);
+    json_push(b, handlers, json_new_text(b, span_of(h->name)));
+    if (is_pinned(p->cfg, h))
+        json_push(b, pinned, json_new_text(b, span_of(h->name)));
+    json_put_text(b, o, "worker", span_of(arena_printf(arena, "handler.%s", h->name)));
+    json_put_text(b, o, "service", span_of(service_of_program(p, h)));
+    json_put_text(b, o, "build", span_of(build));
+    json_put_bool(b, o, "program", true);
+    json_put_node(b, o, "handlers", handlers);
+    json_put_node(b, o, "pinned", pinned);
+    json_put_node(b, o, "waits", json_new_array(b));
+    json_put_node(b, o, "tools", json_new_array(b));
     return o;
 }
 
@@ -78,7 +139,7 @@ static struct json_node *report_of_connected(const struct pool *p, const struct 
     return report;
 }
 
-static void send_report(struct fence *f, struct span report, struct arena *arena)
+static enum outcome send_report(struct fence *f, struct span report, struct arena *arena)
 {
     const struct json_value *reply = NULL;
     enum outcome o = builds_report(f, report, arena, &reply);
@@ -86,18 +147,17 @@ static void send_report(struct fence *f, struct span report, struct arena *arena
         if (fence_is_connected(f))
             log_event(LOG_WARN, "build.report_failed", LOG_OUTCOME(o),
                       LOG_TEXT("detail", fence_error(f)));
-        return;
+        return o;
     }
     metric_forget(METRIC_RUNS_DIVERGED);
     for (struct json_iter it = json_iter(json_get(reply, "waiting")); json_next(&it);)
         metric_set(METRIC_RUNS_DIVERGED, LABELS(arena_dup_text(arena, it.key)),
                    json_number(it.value));
+    return o;
 }
 
-void builds_announce(struct pool *p, struct fence *f)
+enum outcome builds_announce(struct pool *p, struct fence *f)
 {
-    if (p->sdk_workers == NULL)
-        return;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct json_builder *b = json_builder_new(arena);
     struct json_node *started = json_new_array(b), *all = json_new_array(b);
@@ -111,9 +171,20 @@ void builds_announce(struct pool *p, struct fence *f)
         if (live)
             json_push(b, all, describe(g->build, b));
         if (live || (ended && atomic_exchange(&g->announced, false)))
-            send_report(f, json_build(b, report_of_connected(p, g->build, live, b)), arena);
+            (void)send_report(f, json_build(b, report_of_connected(p, g->build, live, b)), arena);
     }
-    for (size_t i = 0; i < p->cfg->n_workers; i++) {
+    bool has_builds = p->sdk_workers != NULL;
+    for (size_t i = 0; p->cfg->pool.enabled && i < p->cfg->n_handlers; i++) {
+        struct json_node *program = describe_program(p, &p->cfg->handlers[i], b, arena);
+        if (program != NULL) {
+            json_push(b, started, program);
+            json_push(b, all, describe_program(p, &p->cfg->handlers[i], b, arena));
+            has_builds = true;
+        }
+    }
+    if (!has_builds)
+        return OUTCOME_OK;
+    for (size_t i = 0; p->sdk_workers != NULL && i < p->cfg->n_workers; i++) {
         const struct worker_build *build = workers_started_build(p->sdk_workers, i);
         if (build != NULL) {
             json_push(b, started, describe(build, b));
@@ -122,7 +193,7 @@ void builds_announce(struct pool *p, struct fence *f)
     }
     poll_filter_set_builds(json_build(b, all));
     char token[UUID_TEXT_SIZE];
-    send_report(
+    return send_report(
         f, json_build(b, report_of(p, uuid_format(presence_token(), token), started, !stopping, b)),
         arena);
 }

@@ -139,14 +139,12 @@ static struct json_node *tool_slots(struct pool *p, struct json_builder *b)
 
 /* SDK workers have a report of their own; see builds.c. */
 static void add_handler_builds(const struct pool *p, struct json_builder *b,
-                               struct json_node *report)
+                               struct json_node *report, struct arena *arena)
 {
     struct json_node *builds = NULL;
     for (size_t i = 0; i < p->cfg->n_handlers; i++) {
         const struct config_handler *h = &p->cfg->handlers[i];
-        const char *build = h->build;
-        if (*build == '\0' && h->kind == HANDLER_PLUGIN)
-            build = plugin_digest(p, h);
+        const char *build = builds_of_program(p, h, arena);
         if (*build == '\0')
             continue;
         builds = builds != NULL ? builds : json_new_object(b);
@@ -208,7 +206,7 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     if (timer->started_us == 0)
         timer->started_us = now;
     timer->next_us = now + REPORT_MS * CLOCK_MS;
-    builds_announce(p, p->sweep_fence);
+    (void)builds_announce(p, p->sweep_fence);
     if (!stopping)
         (void)!directory_refresh(p->directory, p->sweep_fence);
 
@@ -221,7 +219,7 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
                   p->cfg->pool.enabled && !stopping ? count_slots(p, all, &served, b)
                                                     : json_new_object(b));
     if (p->cfg->pool.enabled && !stopping)
-        add_handler_builds(p, b, report);
+        add_handler_builds(p, b, report, arena);
     if (p->cfg->dispatch.enabled)
         json_put_node(b, report, "tool_slots", tool_slots(p, b));
     plugins_report_overdue(p, b, report);

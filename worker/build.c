@@ -1,5 +1,6 @@
 /* Reads a hello: the declarations, and what may differ between the processes that share them. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "schemas/codec/json.h"
 #include "worker/worker_int.h"
@@ -17,8 +18,8 @@ static bool is_build_id(struct span id)
 /* The 0.9.0 SDK for TypeScript sends "write_probe". */
 static bool is_of_process(struct span field)
 {
-    static const char *const fields[] = {"build",   "started_ms", "write_probe", "slots",
-                                         "process", "connection", "last_id"};
+    static const char *const fields[] = {"build", "build_named", "started_ms", "write_probe",
+                                         "slots", "process",     "connection", "last_id"};
     for (size_t i = 0; i < COUNT_OF(fields); i++)
         if (span_eq_text(field, fields[i]))
             return true;
@@ -69,6 +70,13 @@ void hello_free(struct hello *hello)
     text_free(&hello->declarations);
 }
 
+/* The pod's environment says nothing about the code of a worker that connects. */
+static const char *configured_build(const struct worker *worker)
+{
+    const char *name = worker_listens(worker) ? NULL : getenv("HOLDFAST_WORKER_BUILD");
+    return name != NULL && name[0] != '\0' ? name : worker->config->build;
+}
+
 const char *worker_read_hello(struct worker *worker, struct span text, struct hello *ret)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
@@ -87,8 +95,9 @@ const char *worker_read_hello(struct worker *worker, struct span text, struct he
         return outdated;
     }
     const struct json_value *reported = json_get(hello, "build"), *slots = json_get(hello, "slots");
-    bool configured = worker->config->build[0] != '\0';
-    struct span build = configured ? span_of(worker->config->build) : json_text(reported);
+    const char *name = configured_build(worker);
+    bool configured = name[0] != '\0' && !json_bool(json_get(hello, "build_named"));
+    struct span build = configured ? span_of(name) : json_text(reported);
     struct span process = json_text(json_get(hello, "process"));
     if (!configured && reported == NULL)
         build = SPAN_LIT("unknown"); /* it gives no run back to another build */
@@ -112,6 +121,15 @@ const char *worker_read_hello(struct worker *worker, struct span text, struct he
     return NULL;
 }
 
+static bool has_pins(const struct worker *worker)
+{
+    const struct config *cfg = worker->all->extended;
+    for (size_t i = 0; cfg != NULL && i < cfg->n_handlers; i++)
+        if (cfg->handlers[i].pinned && strcmp(cfg->handlers[i].worker, worker->config->name) == 0)
+            return !cfg->pod.newest_build_only;
+    return false;
+}
+
 const char *worker_accept_hello(struct worker_process *p, struct span text)
 {
     struct worker *worker = p->worker;
@@ -124,6 +142,9 @@ const char *worker_accept_hello(struct worker_process *p, struct span text)
     struct text *first = &worker->hello.declarations;
     if (first->n > 0 && !span_eq(text_span(&hello.declarations), text_span(first)))
         return "changed its task or tool declarations; restart the pod to apply them";
+    /* It would be given the pinned runs that the pod holds for the earlier code. */
+    if (p->build != NULL && has_pins(worker) && strcmp(p->build->id, hello.build) != 0)
+        return "has pinned tasks, and its code has changed; restart the pod to deploy it";
     hello_free(&worker->hello);
     worker->hello = hello;
     hello.declarations = TEXT_EMPTY;

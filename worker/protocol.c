@@ -112,8 +112,6 @@ static const char *add_hello(struct declarations *d, const struct worker *w)
     const struct json_value *handlers = json_get(hello, "handlers");
     d->of_flow = true;
     bool valid = handlers == NULL || add_sections(d, "handler", handlers, NULL);
-    if (valid)
-        add_default(d, "handler", handlers, "build", w->hello.build);
     d->of_flow = false;
     return valid ? NULL : "\"handlers\" must map names to objects";
 }

@@ -73,7 +73,7 @@ struct worker_build *registry_find(struct worker *w, const struct hello *hello)
 static bool compete(const struct worker_build *a, const struct worker_build *b)
 {
     return strcmp(a->service, b->service) == 0 &&
-           (a->cfg.pod.development || a->worker->all->purpose != WORKERS_SERVE);
+           (a->cfg.pod.newest_build_only || a->worker->all->purpose != WORKERS_SERVE);
 }
 
 static const struct worker_build *winner(const struct worker_build *b)
@@ -232,6 +232,15 @@ void worker_build_id(const struct worker_build *build, char ret[WORKER_BUILD_SIZ
 {
     LOCK_SCOPE(&build->worker->all->supervisor.lock);
     memcpy(ret, build->id, WORKER_BUILD_SIZE);
+}
+
+const struct worker_build *workers_build_of(struct workers *all, const char *worker)
+{
+    LOCK_SCOPE(&all->supervisor.lock);
+    for (const struct worker *w = all->workers; w < all->workers + all->n; w++)
+        if (strcmp(w->config->name, worker) == 0)
+            return worker_listens(w) && w->admitted != NULL ? w->admitted : w->builds;
+    return NULL;
 }
 
 void workers_note_elsewhere(struct workers *all)

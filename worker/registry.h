@@ -56,6 +56,8 @@ struct worker_build *workers_pending(struct workers *all);
 void workers_admit(struct workers *all, struct worker_build *build, const char *refusal);
 /* The ID changes if later code with the same declarations reuses the entry. */
 void worker_build_id(const struct worker_build *build, char ret[WORKER_BUILD_SIZE]);
+/* The build that [worker.NAME] has started, or admitted last; NULL if there is none. */
+const struct worker_build *workers_build_of(struct workers *all, const char *worker);
 /* Whether a starting pod still expects a first application, which may declare further names. */
 bool workers_awaited(struct workers *all);
 struct seal;

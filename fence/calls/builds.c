@@ -18,6 +18,10 @@ static const struct db_call call_replay = DB_CALL("replay_before_cancel", params
 const struct db_call query_services = DB_CALL("admin_services", params, columns, DB_READ);
 const struct db_call move_names = DB_CALL("admin_move_names", params, columns, 0);
 const struct db_call release_service = DB_CALL("admin_release_service", params, columns, 0);
+const struct db_call query_builds = DB_CALL("admin_builds", params, columns, DB_READ);
+const struct db_call ramp_build = DB_CALL("admin_ramp_build", params, columns, 0);
+const struct db_call promote_build = DB_CALL("admin_promote_build", params, columns, 0);
+const struct db_call move_runs = DB_CALL("admin_move_runs", params, columns, 0);
 
 static enum outcome ask(struct fence *f, const struct db_call *call, struct span query,
                         struct arena *arena, const struct json_value **ret)

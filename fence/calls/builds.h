@@ -8,6 +8,7 @@
 
 /* Take and return one document, as in fence/calls/documents.h. */
 extern const struct db_call query_services, move_names, release_service;
+extern const struct db_call query_builds, ramp_build, promote_build, move_runs;
 
 /* Calls give_back_run() or give_back_call(). On OK, *ret is released, waiting, no_build or
  * not_holder. */

@@ -121,6 +121,15 @@ static bool is_among(const struct span *ids, size_t n, struct span id)
     return false;
 }
 
+static void look_with_each_build(struct outbox *outbox, const struct tool *named)
+{
+    for (struct tool *tool = outbox->tools; tool != NULL; tool = tool->next) {
+        if (tool->first == named->first && tool_is_served(tool)) {
+            tool->more[LEDGER_FIRST] = true;
+        }
+    }
+}
+
 static void answer_hints(struct claimer *c, const struct hint *hints, size_t n,
                          const struct ledger_claimed *rows, size_t rows_n)
 {
@@ -129,16 +138,18 @@ static void answer_hints(struct claimer *c, const struct hint *hints, size_t n,
         for (size_t h = 0; h < n; h++) {
             if (span_eq(hints[h].intent.operation_id, rows[i].operation_id)) {
                 compare(c, &hints[h], &rows[i]);
-                // It may be queued behind a higher priority: claim in order instead.
+                // It may be queued behind a higher priority, or for another build: claim in order
+                // instead.
                 if (rows[i].outcome == OUTCOME_NOT_READY) {
-                    hints[h].tool->more[LEDGER_FIRST] = true;
+                    look_with_each_build(c->outbox, hints[h].tool);
                 }
             }
         }
     }
 }
 
-static void claim_named(struct claimer *c, const struct hint *hints, size_t n)
+// The hints all have tools of one build.
+static void claim_for_build(struct claimer *c, const struct hint *hints, size_t n)
 {
     struct span *ids = arena_array(c->arena, n, sizeof *ids);
     size_t ids_n = 0;
@@ -155,10 +166,26 @@ static void claim_named(struct claimer *c, const struct hint *hints, size_t n)
     };
     struct ledger_claimed *rows = NULL;
     size_t rows_n = 0;
-    if (claim_ask(c, NULL, LEDGER_FIRST, &claim, &rows, &rows_n)) {
+    if (claim_ask(c, hints[0].tool->build, LEDGER_FIRST, &claim, &rows, &rows_n)) {
         answer_hints(c, hints, n, rows, rows_n);
     } else {
         c->sweep_us = 0; // they are in the ledger: look as soon as it answers
+    }
+}
+
+static void claim_named(struct claimer *c, struct hint *hints, size_t n)
+{
+    for (size_t same; n > 0; hints += same, n -= same) {
+        const struct worker_build *build = hints[0].tool->build;
+        same = 0;
+        for (size_t i = 0; i < n; i++) {
+            if (hints[i].tool->build == build) {
+                struct hint hint = hints[i];
+                hints[i] = hints[same];
+                hints[same++] = hint;
+            }
+        }
+        claim_for_build(c, hints, same);
     }
 }
 
@@ -205,9 +232,7 @@ void claim_hints(struct claimer *c, int timeout_ms)
     for (size_t i = 0; i < n; i++) {
         hints_n += read_hint(c, &records[i], &hints[hints_n]) ? 1 : 0;
     }
-    if (hints_n > 0) {
-        claim_named(c, hints, hints_n);
-    }
+    claim_named(c, hints, hints_n);
     for (size_t i = 0; i < hints_n; i++) {
         claim_unreserve(c->outbox, &hints[i].tool, 1, 1);
     }

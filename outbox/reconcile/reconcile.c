@@ -176,14 +176,14 @@ static void ask(struct reconciler *r, struct question *q)
 }
 
 static struct question *question_new(struct reconciler *r, const struct ledger_question *row,
-                                     struct tool *tool, int64_t asked_us)
+                                     struct tool *tool, struct span owner, int64_t asked_us)
 {
     struct arena *arena = arena_new();
     struct question *q = arena_alloc(arena, sizeof *q);
     *q = (struct question){.arena = arena,
                            .outbox = r->outbox,
                            .tool = tool,
-                           .owner = r->outbox->session,
+                           .owner = arena_dup(arena, owner),
                            .row = *row};
     struct ledger_question *c = &q->row;
     struct span *const texts[] = {
@@ -204,13 +204,18 @@ static struct question *question_new(struct reconciler *r, const struct ledger_q
     return q;
 }
 
-static void claim(struct reconciler *r, const struct span *tools, size_t n, int32_t limit)
+static void claim(struct reconciler *r, const struct worker_build *build, const struct span *tools,
+                  size_t n, int32_t limit)
 {
+    struct span owner = r->outbox->session;
+    if (build != NULL) { // as in claim_ask(), so that the ledger knows which build asks
+        owner = span_of(arena_printf(r->arena, "%.*s/%s", SPAN_ARG(owner), build->token));
+    }
     struct ledger_question *rows = NULL;
     size_t rows_n = 0;
     int64_t asked_us = clock_mono_us();
     enum outcome outcome = ledger_questions(
-        r->lane, r->outbox->session, uuid_v4(), limit, r->outbox->config->dispatch.claim_ttl_ms,
+        r->lane, owner, uuid_v4(), limit, r->outbox->config->dispatch.claim_ttl_ms,
         (struct db_texts){.v = tools, .n = n}, r->arena, &rows, &rows_n);
     if (outcome != OUTCOME_OK || rows_n > 0) {
         poll_release(&r->poll);
@@ -221,11 +226,12 @@ static void claim(struct reconciler *r, const struct span *tools, size_t n, int3
         return;
     }
     for (size_t i = 0; i < rows_n; i++) {
-        struct tool *tool =
-            rows[i].outcome == OUTCOME_CLAIMED ? tools_find(r->outbox, rows[i].tool_name) : NULL;
+        struct tool *tool = rows[i].outcome == OUTCOME_CLAIMED
+                                ? tools_of_build(r->outbox, build, rows[i].tool_name)
+                                : NULL;
         if (tool != NULL) {
             STOP_POINT("reconcile.after_claim");
-            ask(r, question_new(r, &rows[i], tool, asked_us));
+            ask(r, question_new(r, &rows[i], tool, owner, asked_us));
         }
     }
 }
@@ -233,26 +239,38 @@ static void claim(struct reconciler *r, const struct span *tools, size_t n, int3
 // Whether there is something to ask is what operations were registered with, not today's file.
 // Tools without a question in flight share one call; one with some gets a call of its own, cut to
 // its room: so a remote that does not answer takes no place of another.
-static void look(struct reconciler *r)
+static void look_for_build(struct reconciler *r, struct tool *const *tools, size_t n)
 {
-    struct outbox *outbox = r->outbox;
-    struct db_texts names = tools_names(outbox, r->arena);
-    struct span *wide = arena_array(r->arena, names.n + 1, sizeof *wide);
+    const struct worker_build *build = tools[0]->build;
+    struct span *wide = arena_array(r->arena, n, sizeof *wide);
     size_t wide_n = 0;
-    for (size_t i = 0; i < names.n; i++) {
-        struct tool *tool = tools_find(outbox, names.v[i]);
+    for (size_t i = 0; i < n; i++) {
+        const struct tool *tool = tools[i];
         struct span name = span_of(tool->config->name);
         if (tool->questions == 0) {
             wide[wide_n++] = name;
         } else if (tool->questions < QUESTIONS_PER_TOOL) {
-            claim(r, &name, 1, (int32_t)(QUESTIONS_PER_TOOL - tool->questions));
+            claim(r, build, &name, 1, (int32_t)(QUESTIONS_PER_TOOL - tool->questions));
         } else {
             poll_release(&r->poll);
         }
     }
     if (wide_n > 0) {
         size_t limit = wide_n * QUESTIONS_PER_TOOL;
-        claim(r, wide, wide_n, (int32_t)(limit < QUESTIONS_AT_ONCE ? limit : QUESTIONS_AT_ONCE));
+        claim(r, build, wide, wide_n,
+              (int32_t)(limit < QUESTIONS_AT_ONCE ? limit : QUESTIONS_AT_ONCE));
+    }
+}
+
+static void look(struct reconciler *r)
+{
+    size_t n;
+    struct tool **tools = tools_served(r->outbox, r->arena, &n);
+    for (size_t from = 0, to = 0; from < n; from = to) {
+        while (to < n && tools[to]->build == tools[from]->build) {
+            to++;
+        }
+        look_for_build(r, tools + from, to - from);
     }
 }
 

@@ -45,6 +45,15 @@ struct flow_checker *flow_checker_new(const struct config_handler *handler, stru
     return checker;
 }
 
+const char *flow_checker_digest(struct flow_checker *checker)
+{
+    struct library library;
+    if (library_load(checker->handler->library, &library) != NULL)
+        return NULL;
+    (void)library_make_private(&library);
+    return arena_dup_text(checker->arena, span_of(library.digest.text));
+}
+
 /* ---- Answers ---- */
 
 static const struct json_value *parse(struct span text, struct arena *arena)

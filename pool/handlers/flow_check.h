@@ -18,6 +18,10 @@ bool flow_check_applies(const struct json_value *context, struct arena *arena);
 /* A plugin is opened at its first check, and closed with the arena. Borrows `handler`. */
 struct flow_checker *flow_checker_new(const struct config_handler *handler, struct arena *arena);
 
+/* The digest that a pod would report as the build of a plugin, or NULL if it cannot be loaded. Call
+ * it before the first check. */
+const char *flow_checker_digest(struct flow_checker *checker);
+
 /* Blocks until the handler has answered all checks. Returns NULL, or why it has not. Results live
  * in `arena`. Each answer may take 60 s. If a plugin crashes or takes longer, the process prints
  * that and exits with 2. */

@@ -531,11 +531,14 @@ static void look(struct acquire *a, struct hint *hints)
     metric_set(METRIC_QUEUE_LENGTH, LABELS("hints"), (double)hints_len(p->hints));
 }
 
-/* Runs depend on this pod's limits and failure options, so none is leased before they are stored. */
+/* Runs depend on this pod's builds, limits and failure options, so none is leased before they are
+ * stored. */
 static void register_names(struct pool *p, struct fence *f)
 {
     while (!atomic_load(&p->stopping)) {
-        enum outcome o = names_register(p->names, f);
+        enum outcome o = builds_announce(p, f);
+        if (o == OUTCOME_OK)
+            o = names_register(p->names, f);
         if (o == OUTCOME_OK)
             o = directory_refresh(p->directory, f);
         if (o == OUTCOME_OK)
@@ -559,7 +562,6 @@ void *acquire_run(void *pool)
     struct hint *hints = memory_new(a.batch, sizeof(*hints));
     while (!atomic_load(&p->stopping) && fence_connect(a.fence, CLOCK_SECOND) != OUTCOME_OK)
         log_event(LOG_WARN, "acquire.waits_for_database", LOG_TEXT("detail", fence_error(a.fence)));
-    builds_announce(p, a.fence);
     a.notices.generation = fence_generation(a.fence);
     moves_open(p);
     register_names(p, a.fence);

@@ -21,6 +21,7 @@ DECLARE
         "admit_build": "w", "move_lease": "w", "keep_claims": "w",
         "report_lingering_runs": "w", "admin_services": "wov", "admin_move_names": "o", "admin_release_service": "o",
         "replay_before_cancel": "wo",
+        "admin_builds": "wov", "admin_ramp_build": "o", "admin_promote_build": "o", "admin_move_runs": "o",
         "build_report": "w", "give_back_run": "w", "give_back_call": "w", "admin_open_runs": "wo", "admin_histories": "wo",
         "admin_missed_times": "o",
         "schedule_list": "wov",

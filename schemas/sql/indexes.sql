@@ -28,7 +28,9 @@ CREATE INDEX IF NOT EXISTS lost_runs_missing_idx ON @schema@.lost_runs (closed) 
 
 -- These end in their table's primary key. While the statistics say that the table is empty, the planner may look up that key by
 -- reading all of such an index. The predicate keeps the index for statements that compare its first column.
-CREATE INDEX IF NOT EXISTS ready_queue_idx ON @schema@.ready (handler, priority DESC, tenant_id, since, run_id) WHERE handler IS NOT NULL;
+CREATE INDEX IF NOT EXISTS ready_lane_idx ON @schema@.ready (handler, lane, priority DESC, tenant_id, since, run_id)
+    WHERE handler IS NOT NULL;
+DROP INDEX IF EXISTS @schema@.ready_queue_idx;
 DROP INDEX IF EXISTS @schema@.ready_order_idx;
 CREATE INDEX IF NOT EXISTS followups_time_idx ON @schema@.followups (due_at, id) WHERE due_at IS NOT NULL;
 DROP INDEX IF EXISTS @schema@.followups_due_idx;
@@ -82,3 +84,8 @@ CREATE INDEX IF NOT EXISTS tool_operations_undo_ended_idx ON @schema@.tool_opera
     WHERE detached AND compensates IS NOT NULL
       AND (status IN ('failed_final', 'cancelled') OR (status = 'succeeded' AND step_id LIKE '%.remote_cancel'));
 DROP INDEX IF EXISTS @schema@.tool_operations_undo_failed_idx;
+
+-- The queue of calls, with one part for each lane (functions/model/lanes.sql).
+CREATE INDEX IF NOT EXISTS tool_operations_lane_idx ON @schema@.tool_operations
+    (tool_name, lane, priority DESC, split_part(operation_id, '/', 1), created_at) WHERE status = 'prepared';
+DROP INDEX IF EXISTS @schema@.tool_operations_prepared_idx;

@@ -27,6 +27,7 @@ type App struct {
 	deferred   deferredCalls
 	service    string
 	selection  string
+	build      string
 	slots      int
 }
 
@@ -41,6 +42,8 @@ type AppOpts struct {
 	// Only selects the tasks and tools that the process serves, as in "export,report_*" or "!export".
 	// Default: $HOLDFAST_WORKER_ONLY, or all.
 	Only string
+	// Build names this version of the code. Default: $HOLDFAST_WORKER_BUILD, or a digest of the executable.
+	Build string
 }
 
 // NewApp returns an App without tasks or tools. It panics if an option is invalid.
@@ -50,7 +53,7 @@ func NewApp(opts ...AppOpts) *App {
 			"then remove the setting", defaults))
 	}
 	return &App{tasks: map[string]*taskHandler{}, tools: map[string]*toolHandler{},
-		service: only(opts).Service, selection: only(opts).Only, slots: only(opts).Slots}
+		service: only(opts).Service, selection: only(opts).Only, slots: only(opts).Slots, build: only(opts).Build}
 }
 
 // OnStart adds a hook that runs in each worker process before it accepts work. An error ends the process.
@@ -227,6 +230,8 @@ type TaskOpts struct {
 	// kind = worker: what happens when no live build can replay a run or accept one of its calls. One of fail,
 	// wait. Default: wait.
 	OnDiverged string `option:"on_diverged"`
+	// A run, and the function tools of its service, execute only on the build that began it.
+	Pinned bool `option:"pinned"`
 	// When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both. One
 	// of never, cancel, failure, cancel_or_failure. Default: never.
 	RollbackOn string `option:"rollback_on"`

@@ -192,13 +192,16 @@ func (a *App) hello(build string) (json.RawMessage, error) {
 	}))
 }
 
-// identify adds the service, slots and name of the process.
+// identify adds the service, slots and name of the process, and the build if that has a name.
 func (a *App) identify(hello map[string]any) map[string]any {
 	host, _ := os.Hostname()
 	hello["process"] = fmt.Sprintf("%s:%d", host, os.Getpid())
 	hello["slots"] = defaultSlots
 	if selection := cmp.Or(a.selection, strings.TrimSpace(os.Getenv("HOLDFAST_WORKER_ONLY"))); selection != "" {
 		hello["only"] = selection
+	}
+	if build := cmp.Or(a.build, strings.TrimSpace(os.Getenv("HOLDFAST_WORKER_BUILD"))); build != "" {
+		hello["build"], hello["build_named"] = build, true
 	}
 	if service := cmp.Or(a.service, strings.TrimSpace(os.Getenv("HOLDFAST_WORKER_SERVICE"))); service != "" {
 		hello["service"] = service

@@ -17,6 +17,7 @@ def with_socket(site):
     folder = site.cleanup.enter_context(tempfile.TemporaryDirectory(dir="/tmp"))  # the path of a socket must be short
     site.socket, site.numbers = Path(folder, "worker.sock"), itertools.count()
     site.settings |= {"worker.app.command": "", "worker.app.listen": site.socket, "pool.grace_ms": 60000}
+    site.settings |= {"pod.newest_build_only": "true"}  # as under holdfast up
 
 
 @contextlib.contextmanager

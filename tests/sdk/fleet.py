@@ -17,7 +17,7 @@ def with_balancer(site):
     site.balancer = site.cleanup.enter_context(Balancer())
     site.socket = f"tcp://127.0.0.1:{site.balancer.port}"
     site.settings |= {"pod.development": "false", "worker.app.token": TOKEN, "admin.listen": "127.0.0.1:0"}
-    site.settings |= {"dispatch.claim_ttl_ms": 120000}
+    site.settings |= {"dispatch.claim_ttl_ms": 120000, "pod.newest_build_only": "false"}
 
 
 def add_pod(site, settings=None):

@@ -74,6 +74,7 @@ AS $$
                                     r.run_id, r.wait_operations))[:least(p_operations, 2000)]),
                                 'signal', r.wait_signal, 'until', r.wait_until) END,
                'build', @schema@.run_build(r.run_id, 'infinity', l.refused_by), 'refused_by', l.refused_by,
+               'pinned_to', @schema@.pin_of(r.lane),
                'due_at', m.at, 'woke_reason', r.woke_reason,
                'attempts', r.attempts, 'failures', r.failures, 'max_attempts', r.max_attempts,
                'priority', r.priority, 'deadline', r.deadline, 'first_run_id', r.first_run_id,
@@ -132,7 +133,7 @@ AS $$
                               'dispatch_until', o.dispatch_until, 'not_before', o.not_before,
                               'remote_id', o.remote_id, 'detached', o.detached,
                               'result', CASE WHEN p_values THEN @schema@.abridged(o.result, 'holdfast op show') END,
-                              'adopted_from', o.adopted_from, 'compensates', o.compensates,
+                              'adopted_from', o.adopted_from, 'compensates', o.compensates, 'build', @schema@.call_build(o),
                               'approval', @schema@.approval_state(o.approval, o.status),
                               'created_at', o.created_at, 'updated_at', o.updated_at, 'settled_at', o.settled_at,
                               'evidence', coalesce((

@@ -131,6 +131,8 @@ export interface TaskOptions<In> {
   retryMaxMs?: number;
   /** kind = worker: what happens when no live build can replay a run or accept one of its calls. Default: wait. */
   onDiverged?: "fail" | "wait";
+  /** A run, and the function tools of its service, execute only on the build that began it. */
+  pinned?: boolean;
   /**
    * When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both.
    * Default: never.
@@ -373,19 +375,23 @@ export class App<Setting extends boolean | "0.7" = true, Preserve extends boolea
   /** @internal */
   readonly slots?: number;
   readonly only?: string;
+  /** @internal */
+  readonly build?: string;
 
   /**
    * A Date, Buffer, Uint8Array or bigint in an input, request or result keeps its type, unless `preserveTypes` is false.
    * `service` names the application among those that share a pod, and `slots` is how many runs a process executes at once.
    * They default to HOLDFAST_WORKER_SERVICE and HOLDFAST_WORKER_SLOTS.
    * `only`, or else HOLDFAST_WORKER_ONLY, selects the tasks and tools that the process serves, as in "export,report_*" or "!export".
+   * `build`, or else HOLDFAST_WORKER_BUILD, names this version of the code. By default it is a digest of the source files.
    * `defaults` is deprecated and has no effect.
    */
-  constructor(options: { defaults?: "0.7"; preserveTypes?: Preserve; service?: string; slots?: number; only?: string } = {}) {
+  constructor(options: { defaults?: "0.7"; preserveTypes?: Preserve; service?: string; slots?: number; only?: string; build?: string } = {}) {
     checkDefaults(options.defaults);
     this.service = options.service;
     this.slots = options.slots;
     this.only = options.only;
+    this.build = options.build;
     this.preserveTypes = options.preserveTypes ?? true;
   }
 

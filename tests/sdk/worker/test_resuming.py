@@ -75,7 +75,7 @@ def test_work_moves_when_its_pod_stops_and_results_wait_for_the_next_pod(request
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_work_survives_the_death_of_a_sidecar(request, new_site, tmp_path, language):
     with new_site(tmp_path, with_socket) as site:
-        site.settings |= {"pod.development": "false", "pool.live_ms": 0}
+        site.settings |= {"pod.development": "false", "pod.newest_build_only": "false", "pool.live_ms": 0}
         pod = site.start()
         with running_app(site, command(request, language, "fleet"), PREFIX="a") as app:
             work = begin_both(site, "held")

@@ -134,6 +134,8 @@ ELSEWHERE = {
     **dict.fromkeys(("admin_services", "admin_move_names", "admin_release_service"), "changes no state; runs/test_service_names.py"),
     "move_lease": "changes no state; runs/test_move_lease.py", "keep_claims": "changes no state; runs/test_move_lease.py",
     "admit_build": "calls build_report",
+    "admin_builds": "reads", "admin_ramp_build": "no run's rows", "admin_promote_build": "no run's rows",
+    "admin_move_runs": "changes no state; workflow/test_pins.py",
     "renew_claims": "changes no state; effects/test_renew_claims.py",
     "presence_join": "no run's rows", "presence_leave": "no run's rows", "presence_check": "runs/test_presence.py",
     "relay_bookmark": "ledger/relay.sql: no run's rows",

@@ -69,9 +69,9 @@ def test_a_rejected_input_never_waits(db):
 
 def test_open_runs_are_those_of_the_application(db):
     runs = sorted(str(db.submit(task=task)[0].run_id) for task in "ab")
-    assert call(db, "admin_open_runs", handlers=["plan"]) == {"runs": runs, "others": 0, "next": None}
+    assert call(db, "admin_open_runs", handlers=["plan"]) == {"runs": runs, "others": 0, "pinned": 0, "next": None}
     assert call(db, "admin_open_runs", handlers=["plan"], after=runs[0])["runs"] == runs[1:]
-    assert call(db, "admin_open_runs", handlers=["other"]) == {"runs": [], "others": 2, "next": None}
+    assert call(db, "admin_open_runs", handlers=["other"]) == {"runs": [], "others": 2, "pinned": 0, "next": None}
 
 
 def test_a_run_that_no_other_build_has_replayed_may_need_its_build(db):
@@ -82,7 +82,7 @@ def test_a_run_that_no_other_build_has_replayed_may_need_its_build(db):
     assert {b["build"]: (b["needed_by"], b["needed_by_at_most"]) for b in builds} == {"old": (0, 1), "new": (0, 0)}
 
 
-def test_runs_are_filtered_by_the_build_that_executed_them_last(db):
+def test_runs_are_filtered_by_the_build_that_executed_them(db):
     for build in ("old", "new"):
         owner = pod(db, build)
         db.submit(task=build)

@@ -48,7 +48,7 @@ def test_a_large_queue_is_sampled_but_a_small_handler_is_counted(db):
         neighbour_work.copy_rows(db, "ready", "handler = 'mail' LIMIT 1", 1, fields)
         ages = {row.handler: row.oldest_seconds for row in db.call("handler_backlog")}
         assert ages["mail"] == pytest.approx(3600 * hours, abs=600)
-    oldest = "SELECT @schema@.oldest_ready('mail') = min(since) FROM @schema@.ready"
+    oldest = "SELECT @schema@.oldest_ready('mail', '') = min(since) FROM @schema@.ready"
     neighbour_work.copy_rows(
         db, "ready", "priority = 5", 2100, {"run_id": "gen_random_uuid()", "tenant_id": "'t' || n"}
     )

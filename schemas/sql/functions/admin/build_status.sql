@@ -1,5 +1,6 @@
--- build_status: the live builds, for admin_status. needed_by counts the open runs that no other live build serves or that
--- all others gave back, and likewise the runs of open calls. last_ran counts the open runs that it executed last.
+-- build_status: the live builds, for admin_status. needed_by counts the open runs that are pinned to it, that no other
+-- live build serves or that all others gave back, and likewise the runs of open calls.
+-- last_ran counts the open runs that it executed last.
 -- needed_by_at_most adds those to needed_by, because no other build has replayed them yet.
 -- With a single live build, nothing can replace it, and all are NULL. So they are without p_compare. Internal.
 CREATE OR REPLACE FUNCTION @schema@.build_status(p_compare boolean) RETURNS jsonb
@@ -10,19 +11,10 @@ LANGUAGE sql STABLE AS $$
                             HAVING bool_or(process_id IS NOT NULL)),
     builds AS MATERIALIZED (SELECT l.build, array_agg(DISTINCT l.pod) AS pods FROM live l JOIN served USING (kind, name) GROUP BY 1),
     work AS MATERIALIZED (
-        SELECT x.run_id, ARRAY(SELECT unnest(s.builds) EXCEPT SELECT unnest(x.refused_by)) AS takers,
+        SELECT x.run_id, CASE WHEN x.pin IS NULL THEN ARRAY(SELECT unnest(s.builds) EXCEPT SELECT unnest(x.refused_by))
+                              ELSE ARRAY[x.pin] END AS takers,
                CASE WHEN kind = 'handler' THEN @schema@.run_build(x.run_id, 'infinity', x.refused_by) END AS last
-          FROM (SELECT 'handler' AS kind, r.handler AS name, r.run_id, l.refused_by
-                  FROM (SELECT y.run_id FROM @schema@.ready y
-                        UNION SELECT m.run_id FROM @schema@.timers m
-                        UNION SELECT h.run_id FROM @schema@.worker_leases h WHERE h.owner IS NOT NULL
-                        UNION SELECT a.run_id FROM @schema@.agent_runs a WHERE num_nulls(a.wait_mode) = 0) i,
-                       LATERAL (SELECT * FROM @schema@.agent_runs a WHERE a.run_id = i.run_id OFFSET 0) r,
-                       LATERAL (SELECT * FROM @schema@.worker_leases h WHERE h.run_id = i.run_id OFFSET 0) l
-                 WHERE r.status IN ('pending', 'running')
-                UNION ALL
-                SELECT 'tool', o.tool_name, o.run_id, o.refused_by FROM @schema@.tool_operations o
-                 WHERE o.status = 'prepared' OR o.status = 'dispatching' OR o.status = 'unknown') x
+          FROM @schema@.open_work() x
           JOIN served s USING (kind, name)
          WHERE p_compare AND (SELECT count(*) FROM builds) > 1)
     SELECT coalesce(jsonb_agg(jsonb_build_object('build', b.build, 'pods', b.pods, 'needed_by', n.needed_by, 'last_ran', n.last_ran,
@@ -53,7 +45,30 @@ BEGIN
                        concat('No live build can ', CASE w.kind WHEN 'handler' THEN 'replay the run' ELSE 'accept the call' END,
                               ' at step ' || w.step, ' (tried ' || nullif(array_to_string(w.builds, ', '), '') || ')',
                               CASE WHEN @schema@.sees_values() THEN ': ' || w.detail END, '.'),
-                       'Deploy a build that can, by fixing the code or going back; it then resumes by itself. '
-                       'If the fixed code no longer fits the history, use a patch or holdfast retry --from.')
+                       CASE WHEN w.pinned
+                            THEN 'The run is pinned. Deploy a build that can, and use holdfast build move.'
+                            ELSE 'Deploy a build that can, by fixing the code or going back; it then resumes by '
+                                 'itself. If the fixed code no longer fits the history, use a patch or '
+                                 'holdfast retry --from.' END)
               FROM @schema@.build_waits w WHERE w.run_id = p_run ORDER BY w.kind, w.subject LIMIT 1);
+END $$;
+
+-- explain_pin: why the pinned work of a lane waits; NULL if its build may take it. Internal.
+CREATE OR REPLACE FUNCTION @schema@.explain_pin(p_lane text, p_kind text, p_name text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_pin constant text := @schema@.pin_of(p_lane);
+    v_old text[];
+BEGIN
+    IF v_pin IS NULL THEN
+        RETURN NULL;
+    ELSIF @schema@.build_is_gone(p_lane, p_kind, p_name) THEN
+        RETURN @schema@.wait_reason('pinned',
+            format('The run is pinned to build %s, which has no worker for %s %s.', v_pin, p_kind, p_name),
+            'Start that build again, or move the run with holdfast build move.');
+    END IF;
+    v_old := @schema@.pods_without_pins();
+    RETURN CASE WHEN v_old IS NOT NULL THEN @schema@.wait_reason('pinned',
+        format('The run is pinned to build %s, but pod %s knows no pins.', v_pin, v_old[1]),
+        'Upgrade every pod to 0.11.0; the run then continues by itself.') END;
 END $$;

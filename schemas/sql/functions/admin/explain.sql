@@ -120,7 +120,9 @@ BEGIN
             @schema@.advised('show_operation', 'operation_id', o.operation_id));
     END IF;
     SELECT * INTO p FROM @iface@.tool_pauses() x WHERE x.tool_name = o.tool_name;
-    RETURN coalesce(@schema@.explain_gate(), @schema@.explain_approval(o), @schema@.explain_tenant(split_part(o.operation_id, '/', 1)), CASE
+    RETURN coalesce(@schema@.explain_gate(), @schema@.explain_approval(o),
+                    @schema@.explain_tenant(split_part(o.operation_id, '/', 1)),
+                    @schema@.explain_pin(o.lane, 'tool', o.tool_name), CASE
         WHEN p.paused THEN @schema@.wait_reason('tool_paused',
             concat('Tool ', o.tool_name, ' is paused', ' by ' || p.paused_by, ': ' || p.pause_reason, '.'),
             'Resume it with holdfast tool resume ' || o.tool_name, @schema@.advised('resume', 'tool', o.tool_name))
@@ -187,6 +189,8 @@ BEGIN
         RETURN @schema@.wait_reason('step', 'The run starts when the cancelled run that it retries has stopped executing.');
     ELSIF r.condition = 'ready' THEN
         RETURN coalesce(@schema@.explain_gate(), @schema@.explain_tenant(r.tenant_id),
+                        @schema@.explain_pin((SELECT y.lane FROM @schema@.ready y WHERE y.run_id = p_run),
+                                             'handler', r.handler),
                         @schema@.explain_overdue_slots(r.handler), @schema@.explain_queue(r.handler));
     ELSIF r.condition = 'lease ran out'
           AND EXISTS (SELECT FROM @schema@.worker_leases l WHERE l.run_id = p_run AND @schema@.may_execute(l, now())) THEN

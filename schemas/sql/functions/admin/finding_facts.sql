@@ -9,7 +9,8 @@ BEGIN
                            coalesce(b.service, b.worker) AS service
                       FROM @schema@.pod_builds b,
                            unnest(CASE p_kind WHEN 'handler' THEN b.handlers ELSE b.tools END) AS n(name)
-                     WHERE b.expires_at > now() - interval '7 days' ORDER BY n.name, b.expires_at DESC) x
+                     WHERE b.expires_at > now() - interval '7 days' AND NOT b.program
+                     ORDER BY n.name, b.expires_at DESC) x
              WHERE x.expires_at <= now());
 END $$;
 
@@ -25,7 +26,7 @@ BEGIN
 END $$;
 
 -- recent_deploys: maps each handler whose build was replaced within a day to its last ten deploys of that day, newest
--- first, as [{build, at, of_worker}]. Only the builds of SDK workers are known for each run.
+-- first, as [{build, at, of_worker}]. of_worker: the build is known for each run.
 CREATE OR REPLACE FUNCTION @schema@.recent_deploys() RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -97,6 +98,7 @@ BEGIN
         'pod_problems', @schema@.reported_problems(), 'overridden_queues', @schema@.overridden_queues(),
         'failed_undos', @schema@.failed_undos_by_tool(), 'failed_handlers', @schema@.failed_handlers(1000),
         'recent_deploys', @schema@.recent_deploys(), 'blocked_rollbacks', @schema@.blocked_rollbacks_by_tool(),
+        'rollouts', @schema@.rollout_facts(),
         'purge_lag_seconds', @schema@.purge_lag(), 'toast', @schema@.toast_use(),
         'errors', ARRAY(SELECT to_jsonb(p) FROM @iface@.workflow_problems() p WHERE p.error IS NOT NULL),
         'contradicted', (SELECT jsonb_object_agg(tool ->> 'tool', tool -> 'contradicted')

@@ -71,6 +71,7 @@ BEGIN
                                            'throttled', @schema@.kafka_throttling(),
                                            'has_roles', current_user = '@role@owner', 'failing', @schema@.failing_counts(),
                                            'has_losses', @schema@.has_losses(), 'service_work', @schema@.service_work(),
+                                           'build_runs', @schema@.build_gauges(),
                                            'overdue_schedules', @schema@.overdue_schedules(),
                                            'key_backlog', (SELECT jsonb_object_agg(k.handler, to_jsonb(k)) FROM @schema@.key_backlog() k),
                                            'purge_lag_seconds', @schema@.purge_lag(),

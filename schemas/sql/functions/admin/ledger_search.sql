@@ -207,6 +207,9 @@ BEGIN
                                        ELSE p_query ->> 'status' END) THEN
         RETURN NULL;
     END IF;
+    IF p_query ? 'build' AND NOT @schema@.call_touched_by(o, p_query ->> 'build') THEN
+        RETURN NULL;
+    END IF;
     SELECT run.tenant_id, run.task_id, (SELECT d.labels FROM @schema@.run_data d WHERE d.run_id = o.run_id) AS labels
     INTO v_run FROM @schema@.agent_runs run WHERE run.run_id = o.run_id;
     IF v_run.tenant_id <> p_query ->> 'tenant'
@@ -221,7 +224,7 @@ BEGIN
                'task_id', v_run.task_id, 'run_id', o.run_id, 'labels', v_run.labels, 'step_id', o.step_id,
                'tool_name', o.tool_name, 'status', o.status, 'running', @schema@.call_is_running(o),
                'may_have_been_sent', o.attempts > o.attempts_not_sent, 'remote_id', o.remote_id,
-               'compensates', o.compensates,
+               'compensates', o.compensates, 'build', @schema@.call_build(o),
                'undone', (v_report ->> 'undo_status' IN ('done', 'gone')) IS TRUE,
                'request', CASE WHEN p_requests THEN @schema@.listed_value(o.request_body) END,
                'result', CASE WHEN p_results THEN @schema@.listed_value(o.result) END)
@@ -231,7 +234,8 @@ END $$;
 -- admin_ledger(p_query) → document                                      interface; worker, operator, viewer
 --
 -- One page of attempted calls, newest first: {items, next_cursor}. Filters: tool, status (also "failed"), tenant, task
--- (with its children), label (["key=value" or "key"]), since and until (of the first attempt). request and result are
+-- (with its children), build (see call_touched_by),
+-- label (["key=value" or "key"]), since and until (of the first attempt). request and result are
 -- JSON text as stored. Only an operator gets requests, and a viewer gets no results. A call examines a bounded number
 -- of rows and returns about 8 MB, so a short page can have a next one.
 -- Errors: 22023, 25001. Locks: none.

@@ -6,7 +6,8 @@ RETURN p_at >= coalesce((p_query ->> 'since')::timestamptz, '-infinity') AND p_a
 -- admin_operations(p_query) → document                                  interface; worker, operator, viewer
 --
 -- One page of unknown operations, oldest first, or of failed compensations if "compensations" is true. Filters: tool,
--- tenant, task, since and until (when first sent). "details" adds the request as JSON text and the key, for operators.
+-- tenant, task, build (see call_touched_by), since and until (when first sent).
+-- "details" adds the request as JSON text and the key, for operators.
 -- "errors" adds call_error(). "unsent" includes calls whose attempts were not sent. "below" keeps those of a run and its descendants.
 -- Running calls are listed instead of the others if "running" is true.
 -- Errors: 22023, 25001, 42501. Locks: none.
@@ -58,6 +59,7 @@ BEGIN
                AND (v_runs IS NULL OR o.run_id = ANY (v_runs)) AND r.handler = coalesce(p_query ->> 'handler', r.handler)
                AND (s.at, o.operation_id) > (v_page.at, v_page.id) AND o.tool_name = coalesce(p_query ->> 'tool', o.tool_name)
                AND r.tenant_id = coalesce(p_query ->> 'tenant', r.tenant_id) AND r.task_id = coalesce(p_query ->> 'task', r.task_id)
+               AND (NOT p_query ? 'build' OR @schema@.call_touched_by(o, p_query ->> 'build'))
                AND (NOT p_query ?| '{since,until}' OR @schema@.first_sent_within(o.first_sent_at, p_query))
              ORDER BY s.at, o.operation_id LIMIT v_page.size + 1) x;
 END $$;

@@ -32,6 +32,11 @@ BEGIN
              WHERE r.tenant_id = ANY (@schema@.tenants()) AND r.task_id = p_query ->> 'task');
     ELSIF p_query @> '{"rollback_blocked": true}' AND p_query ->> 'bulk' IS DISTINCT FROM 'retry' THEN
         v_ids := ARRAY(SELECT b.run_id FROM @schema@.blocked_rollbacks b ORDER BY b.run_id);
+    ELSIF p_query ? 'pinned' AND p_query ->> 'bulk' IS DISTINCT FROM 'retry' THEN
+        v_ids := ARRAY(SELECT b.run_id FROM @schema@.bound_lanes() w CROSS JOIN LATERAL (
+                           SELECT x.run_id FROM @schema@.bound_runs x
+                           WHERE x.handler = w.handler AND x.lane = w.lane OFFSET 0) b
+                       WHERE @schema@.pin_of(w.lane) = p_query ->> 'pinned');
     ELSIF p_query @> '{"failing": true}' THEN
         v_ids := coalesce(@schema@.open_descendants((p_query ->> 'below')::uuid), @schema@.failing_candidates());
     ELSIF p_query @> '{"stopped": true}' OR p_query ?| '{key,parent}' OR p_query @> '{"executing": true}' THEN
@@ -168,7 +173,8 @@ END $$;
 
 -- admin_runs(p_query) → document                                        interface; worker, operator, viewer
 --
--- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, build, tenant, task, search, label
+-- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, tenant, task, search,
+-- build (see run_touched_by), last_build (it executed them last), pinned (the open runs that are pinned to this build), label
 -- (["key=value" or "key"]), run ([IDs]), key, stopped, failing (with below: of that run and its descendants),
 -- tool (see has_unsuccessful_call), parent (a run ID), children, executing, order ("oldest" reverses it),
 -- since, until, ended_since, last_only, continued, bulk (bulk.sql), rollback_blocked, rolled_back (false in a
@@ -245,7 +251,11 @@ BEGIN
                AND (NOT p_query @> '{"last_only": true}' OR r.run_id = (
                         SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id))
                AND (NOT p_query @> '{"continued": false}' OR r.continued_as IS NULL OR r.status = 'failed')
-               AND (NOT p_query ? 'build' OR @schema@.run_build(r.run_id, 'infinity', NULL) = p_query ->> 'build')
+               AND (NOT p_query ? 'pinned'
+                    OR (@schema@.pin_of(r.lane) = p_query ->> 'pinned' AND r.status IN ('pending', 'running')))
+               AND (NOT p_query ? 'build' OR @schema@.run_touched_by(r.run_id, p_query ->> 'build'))
+               AND (NOT p_query ? 'last_build'
+                    OR @schema@.run_build(r.run_id, 'infinity', NULL) = p_query ->> 'last_build')
                AND (NOT p_query ? 'bulk' OR NOT @schema@.left_to_parent(r.run_id, p_query))
                AND (p_query ->> 'bulk' IS DISTINCT FROM 'retry' OR NOT @schema@.left_out_of_retry(r.run_id, p_query))
                AND (NOT p_query ? 'tool' OR @schema@.has_unsuccessful_call(r.run_id, p_query ->> 'tool'))

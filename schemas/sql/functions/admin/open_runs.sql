@@ -30,6 +30,7 @@ END $$;
 -- continue. That includes handlers which the last build to serve them declared together with one of these.
 -- With {handler}, they are those of that handler only.
 -- {others}: open runs of other handlers in the same range. Runs that have yet to be admitted are left out.
+-- {pinned}: how many of its runs are left out because they are pinned; {pinned: true} includes them.
 -- With {failed: true}, the runs are instead those that failed since {ended_since} and can be retried. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_open_runs(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -47,16 +48,20 @@ BEGIN
     PERFORM @schema@.read_committed('admin_open_runs');
     v_handlers := v_handlers || ARRAY(
         SELECT x.name FROM (SELECT DISTINCT ON (n.name) n.name, b.handlers
-                              FROM @schema@.pod_builds b, unnest(b.handlers) AS n(name) ORDER BY n.name, b.since DESC) x
+                              FROM @schema@.pod_builds b, unnest(b.handlers) AS n(name) WHERE NOT b.program
+                             ORDER BY n.name, b.since DESC) x
          WHERE x.handlers && v_handlers);
     IF p_query ? 'handler' THEN
         v_handlers := ARRAY[p_query ->> 'handler'];
     END IF;
     RETURN QUERY
-    SELECT jsonb_build_object('runs', coalesce(jsonb_agg(p.run_id ORDER BY p.run_id) FILTER (WHERE p.ours), '[]'),
+    SELECT jsonb_build_object('runs', coalesce(jsonb_agg(p.run_id ORDER BY p.run_id)
+                                               FILTER (WHERE p.ours AND NOT p.pinned), '[]'),
+                              'pinned', count(*) FILTER (WHERE p.ours AND p.pinned),
                               'others', count(*) FILTER (WHERE NOT p.ours),
                               'next', CASE WHEN count(*) = 20000 THEN max(p.run_id::text COLLATE "C") END)
-      FROM (SELECT i.run_id, r.handler = ANY (v_handlers) AS ours
+      FROM (SELECT i.run_id, r.handler = ANY (v_handlers) AS ours,
+                   @schema@.pin_of(r.lane) IS NOT NULL AND NOT (v_failed OR p_query @> '{"pinned": true}') AS pinned
               FROM (SELECT y.run_id FROM @schema@.ready y
                     UNION SELECT m.run_id FROM @schema@.timers m
                     UNION SELECT h.run_id FROM @schema@.worker_leases h WHERE h.owner IS NOT NULL
@@ -64,7 +69,8 @@ BEGIN
                     UNION SELECT e.run_id FROM @schema@.run_events e
                            WHERE v_failed AND e.kind = 'failed' AND e.at >= coalesce((p_query ->> 'ended_since')::timestamptz, '-infinity')
                     ORDER BY 1) i,
-                   LATERAL (SELECT a.handler, a.status FROM @schema@.agent_runs a WHERE a.run_id = i.run_id OFFSET 0) r
+                   LATERAL (SELECT a.handler, a.status, a.lane FROM @schema@.agent_runs a
+                            WHERE a.run_id = i.run_id OFFSET 0) r
              WHERE (v_after IS NULL OR i.run_id > v_after)
                AND CASE WHEN v_failed THEN r.status = 'failed' AND @schema@.can_be_retried(i.run_id) ELSE r.status IN ('pending', 'running') END
              ORDER BY i.run_id LIMIT 20000) p;

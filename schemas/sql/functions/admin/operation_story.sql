@@ -27,7 +27,7 @@ BEGIN
                'attempts', o.attempts, 'attempts_not_sent', o.attempts_not_sent, 'first_sent_at', o.first_sent_at,
                'dispatch_owner', @schema@.pod_of(o.dispatch_owner), 'dispatch_until', o.dispatch_until,
                'remote_id', o.remote_id, 'result', CASE WHEN v_values THEN o.result END, 'detached', o.detached,
-               'after_operation', o.after_operation, 'adopted_from', o.adopted_from,
+               'after_operation', o.after_operation, 'adopted_from', o.adopted_from, 'build', @schema@.call_build(o),
                'created_at', o.created_at, 'updated_at', o.updated_at, 'now', t)
            || jsonb_build_object(
                'approval', @schema@.approval_state(o.approval, o.status),
@@ -50,6 +50,7 @@ BEGIN
                    SELECT jsonb_agg(jsonb_build_object(
                               'at', e.at, 'kind', e.kind, 'attempt', e.attempt, 'dispatch_owner', @schema@.pod_of(e.dispatch_owner),
                               'dispatch_revision', e.dispatch_revision, 'epoch', e.epoch,
+                              'build', @schema@.attempt_build(o, e),
                               'detail', CASE WHEN v_values THEN @schema@.whole_evidence(e.detail, o.result) END)
                               ORDER BY e.evidence_id)
                      FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id), '[]'))

@@ -15,8 +15,10 @@ BEGIN
     END IF;
     RETURN QUERY
     SELECT h.name, count(*), min(x.since) FROM unnest(@schema@.ready_handlers()) AS h(name)
+    CROSS JOIN LATERAL @schema@.ready_lanes(h.name) AS w(lane)
     CROSS JOIN LATERAL (SELECT y.since, y.tenant_id FROM @schema@.ready y
-                        WHERE y.handler = h.name AND y.priority IS NOT NULL LIMIT @schema@.queue_cap()) x
+                        WHERE y.handler = h.name AND y.lane = w.lane AND y.priority IS NOT NULL
+                        LIMIT @schema@.queue_cap()) x
     WHERE x.tenant_id <> ALL (v_paused) GROUP BY h.name;
 END $$;
 
@@ -82,7 +84,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     m          @schema@.handler_limits := (SELECT x FROM @schema@.handler_limits x WHERE x.handler = p_handler);
     v_siblings text[] := ARRAY(SELECT unnest(b.handlers) FROM @schema@.pod_builds b
-                               WHERE b.expires_at > now() AND p_handler = ANY (b.handlers));
+                               WHERE b.expires_at > now() AND NOT b.program AND p_handler = ANY (b.handlers));
     u          record;
     v_limit    text;
 BEGIN

@@ -4,8 +4,8 @@
 CREATE OR REPLACE FUNCTION @schema@.handler_work(t timestamptz, p_handler text) RETURNS bigint
 LANGUAGE plpgsql STABLE @plan_batch@ AS $$
 BEGIN
-    RETURN (SELECT count(*) FROM (SELECT FROM @schema@.ready y WHERE y.handler = p_handler AND y.priority IS NOT NULL LIMIT 10000) x
-             WHERE NOT EXISTS (SELECT FROM @schema@.handler_limits m WHERE m.handler = p_handler AND m.paused))
+    RETURN CASE WHEN EXISTS (SELECT FROM @schema@.handler_limits m WHERE m.handler = p_handler AND m.paused) THEN 0
+                ELSE @schema@.claimable_runs(ARRAY[p_handler], NULL, 10000) END
          + (SELECT count(*) FROM @schema@.declared_schedules d JOIN @schema@.schedules s USING (tenant_id, name)
              WHERE s.handler = p_handler AND s.declared_until IS NOT NULL AND s.next_at <= t + interval '1 minute');
 END $$;
@@ -18,9 +18,11 @@ BEGIN
         RETURN 0;
     END IF;
     RETURN (SELECT count(*) FROM (
-        SELECT FROM @schema@.tool_operations o
-         WHERE o.status = 'prepared' AND o.tool_name = p_tool AND o.priority IS NOT NULL
-           AND split_part(o.operation_id, '/', 1) <> ALL ((SELECT @schema@.paused_tenants())::text[])
+        SELECT FROM @schema@.prepared_lanes(p_tool) AS w(lane) CROSS JOIN LATERAL (
+            SELECT FROM @schema@.tool_operations o
+             WHERE o.status = 'prepared' AND o.tool_name = p_tool AND o.lane = w.lane AND o.priority IS NOT NULL
+               AND split_part(o.operation_id, '/', 1) <> ALL ((SELECT @schema@.paused_tenants())::text[]) OFFSET 0) q
+         WHERE NOT @schema@.is_left_behind(w.lane, 'tool', p_tool)
         UNION ALL
         SELECT FROM @schema@.tool_operations o
          WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t AND o.approval IS DISTINCT FROM 'pending'

@@ -27,7 +27,7 @@ BEGIN
     WHILE a.review_priority IS NOT NULL AND cardinality(v_ids) < p_limit LOOP
         FOR x IN SELECT o.operation_id, split_part(o.operation_id, '/', 1) AS tenant_id, o.created_at
                  FROM @schema@.tool_operations o
-                 WHERE o.status = 'prepared' AND o.tool_name = p_tool AND o.priority = a.review_priority
+                 WHERE o.status = 'prepared' AND o.tool_name = p_tool AND o.lane = '' AND o.priority = a.review_priority
                    AND (split_part(o.operation_id, '/', 1), o.created_at)
                        > (coalesce(a.review_tenant, ''), coalesce(a.review_at, '-infinity'))
                  ORDER BY 2, 3 FETCH FIRST (p_limit) ROWS WITH TIES
@@ -39,7 +39,8 @@ BEGIN
         CONTINUE WHEN FOUND;
         a.review_tenant := NULL;
         a.review_priority := (SELECT o.priority FROM @schema@.tool_operations o
-                              WHERE o.status = 'prepared' AND o.tool_name = p_tool AND o.priority < a.review_priority
+                              WHERE o.status = 'prepared' AND o.tool_name = p_tool AND o.lane = ''
+                                AND o.priority < a.review_priority
                               ORDER BY o.priority DESC LIMIT 1);
     END LOOP;
     IF a.review_priority IS NULL THEN -- last, the calls that wait for another attempt

@@ -165,8 +165,9 @@ BEGIN
     UPDATE @schema@.worker_leases l SET owner = NULL, ran_out = true, lapsed_at = l.expires_at, updated_at = t
     WHERE l.run_id = ANY (o_ready);
     -- At its old place in the queue: it has waited long enough.
-    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-    SELECT r.run_id, r.tenant_id, r.handler, r.priority, r.created_at FROM @schema@.agent_runs r WHERE r.run_id = ANY (o_ready)
+    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since, lane)
+    SELECT r.run_id, r.tenant_id, r.handler, r.priority, r.created_at, coalesce(r.lane, '')
+    FROM @schema@.agent_runs r WHERE r.run_id = ANY (o_ready)
     ORDER BY r.run_id ON CONFLICT (run_id) DO NOTHING;
     o_ready := nullif(o_ready || @schema@.park_runs(v_live, t), '{}');
     IF o_failed IS NOT NULL THEN

@@ -30,10 +30,9 @@ BEGIN
     ELSIF p_kind = 'operations' THEN
         SELECT o.priority IS NOT NULL INTO waiting FROM @schema@.tool_operations o WHERE o.status = 'prepared' LIMIT 1;
         IF NOT waiting THEN -- that call waits for approval; skip all such calls with one index probe per tool
-            waiting := EXISTS (SELECT FROM unnest(@schema@.open_tools()) AS u(tool) CROSS JOIN LATERAL (
-                                   SELECT FROM @schema@.tool_operations o
-                                   WHERE o.status = 'prepared' AND o.tool_name = u.tool AND o.priority IS NOT NULL
-                                   ORDER BY o.priority DESC LIMIT 1) q);
+            waiting := EXISTS (SELECT FROM unnest(@schema@.open_tools()) AS u(tool)
+                               CROSS JOIN LATERAL @schema@.prepared_lanes(u.tool) AS w(lane)
+                               WHERE @schema@.top_call_priority(u.tool, w.lane) IS NOT NULL);
         END IF;
         waiting := waiting IS TRUE
                 OR EXISTS (SELECT FROM @schema@.throttled_calls)

@@ -14,6 +14,11 @@ CREATE OR REPLACE FUNCTION @schema@.with_build(p_builds text[], p_build text) RE
 LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN p_build IS NULL OR p_build = 'unknown' OR p_build = ANY (p_builds) THEN p_builds ELSE p_builds || p_build END;
 
+-- only_build: one value of builds_seen_by() for work that is pinned to p_pin, or NULL without a pin. Internal.
+CREATE OR REPLACE FUNCTION @schema@.only_build(p_pin text) RETURNS jsonb
+LANGUAGE sql STABLE STRICT
+RETURN jsonb_build_object('own', p_pin, 'live', ARRAY[p_pin]);
+
 -- next_recheck: when to try a divergent run of a handler without an SDK again. Its code can change without a new build,
 -- most likely during a deploy, so the delay is the age of its newest pod, from 5 seconds to 10 minutes. Internal.
 CREATE OR REPLACE FUNCTION @schema@.next_recheck(t timestamptz, p_handler text) RETURNS timestamptz
@@ -31,6 +36,7 @@ END $$;
 -- journal. With {recheck: true}, the handler has no SDK, and the outcome is never no_build. With encryption,
 -- {failure} replaces step and detail: the encrypted error as JSON text, which becomes the last error of a
 -- run that waits.
+-- A pinned run is never released to another build, unless it has committed nothing: it then loses its pin.
 -- Returns {outcome}:
 --   released    ready for another live build, and the attempt does not count; also if the lease was given back before
 --   waiting     parked until a new build appears or the run's deadline passes
@@ -50,6 +56,8 @@ DECLARE
     v_builds  jsonb;
     v_outcome text;
     v_recheck timestamptz;
+    v_pin     text;
+    v_last    text;
     l         @schema@.worker_leases;
     r         @schema@.agent_runs;
     t         timestamptz;
@@ -74,9 +82,16 @@ BEGIN
         RETURN;
     END IF;
 
+    IF r.revision <= 1 THEN
+        r.lane := @schema@.lane_of(@schema@.lane_fields(r.lane) - 'pin');
+    END IF;
+    v_pin := @schema@.pin_of(r.lane);
+    v_builds := coalesce(@schema@.only_build(v_pin),
+                         CASE WHEN p_query ? 'recheck' THEN @schema@.programs_seen_by(l.owner)
+                              ELSE @schema@.builds_seen_by(l.owner, 'handler') END -> r.handler);
+    l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
+    v_last := CASE WHEN v_pin IS NULL THEN @schema@.run_build(v_run, 'infinity', l.refused_by) END;
     IF p_query ? 'recheck' THEN
-        v_builds := @schema@.programs_seen_by(l.owner) -> r.handler;
-        l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
         IF @schema@.is_for_another_build(l.refused_by, v_builds) THEN
             v_outcome := 'released';
         ELSE
@@ -85,8 +100,6 @@ BEGIN
             l.refused_by := NULL; -- every build gets another try
         END IF;
     ELSE
-        v_builds := @schema@.builds_seen_by(l.owner, 'handler') -> r.handler;
-        l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
         v_outcome := @schema@.build_verdict(l.refused_by, v_builds,
                                             CASE WHEN p_query -> 'input' IS NULL THEN r.handler END);
         IF v_outcome <> 'released' AND @schema@.unguard_retry(r, p_query ->> 'action') THEN
@@ -97,14 +110,13 @@ BEGIN
          WHERE x.run_id = v_run
            AND (p_query -> 'input' IS NULL OR (p_query ? 'task_input' AND @schema@.has_journal(r.first_run_id)));
     END IF;
-    UPDATE @schema@.worker_leases x SET refused_by = l.refused_by WHERE x.run_id = v_run;
+    PERFORM @schema@.set_refusals(v_run, r.lane, CASE WHEN v_pin IS NULL THEN l.refused_by END);
     IF v_outcome <> 'no_build' THEN
         UPDATE @schema@.worker_leases x SET owner = NULL, expires_at = t, updated_at = t WHERE x.run_id = v_run;
         UPDATE @schema@.agent_runs x SET attempts = greatest(x.attempts - 1, 0), updated_at = t WHERE x.run_id = v_run;
     END IF;
     IF v_outcome = 'released' THEN
-        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-        VALUES (v_run, r.tenant_id, r.handler, r.priority, t) ON CONFLICT (run_id) DO NOTHING;
+        PERFORM @schema@.queue_runs(ARRAY[v_run], t);
     ELSIF v_outcome = 'waiting' THEN
         UPDATE @schema@.agent_runs x
            SET wait_mode = 'none', has_waited = true, wait_operations = NULL, wait_signal = NULL, wait_until = NULL, woke_reason = NULL,
@@ -114,13 +126,15 @@ BEGIN
          WHERE d.run_id = v_run AND p_query ? 'failure';
         INSERT INTO @schema@.timers (run_id, at) SELECT v_run, r.deadline WHERE r.deadline IS NOT NULL
             ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
-        INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds, parked_at, recheck_at)
+        INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds, parked_at, recheck_at,
+                                          pinned, last_build)
         VALUES (v_run::text, 'handler', r.handler, v_run, left(p_query ->> 'step', 200),
                 left(p_query ->> 'detail', 1000), coalesce(l.refused_by, '{}'),
-                CASE WHEN v_recheck IS NOT NULL THEN t END, v_recheck)
+                CASE WHEN v_recheck IS NOT NULL THEN t END, v_recheck, v_pin IS NOT NULL, v_last)
             ON CONFLICT (subject) DO UPDATE
            SET step = excluded.step, detail = excluded.detail, builds = excluded.builds,
-               parked_at = excluded.parked_at, recheck_at = excluded.recheck_at;
+               parked_at = excluded.parked_at, recheck_at = excluded.recheck_at, pinned = excluded.pinned,
+               last_build = excluded.last_build;
     END IF;
     RETURN QUERY SELECT jsonb_build_object('outcome', v_outcome);
 END $$;
@@ -147,15 +161,20 @@ BEGIN
     PERFORM @schema@.read_committed('give_back_call');
     SELECT * INTO o FROM @schema@.tool_operations x WHERE x.operation_id = p_query ->> 'operation' FOR NO KEY UPDATE;
     IF o.status = 'dispatching' AND o.dispatch_owner = p_query ->> 'owner' AND o.claimed_revision = (p_query ->> 'revision')::bigint THEN
-        v_builds := @schema@.builds_seen_by(coalesce('/' || (p_query ->> 'build_token'), o.dispatch_owner), 'tool') -> o.tool_name;
+        v_builds := coalesce(@schema@.only_build(@schema@.pin_of(o.lane)),
+            @schema@.builds_seen_by(coalesce('/' || (p_query ->> 'build_token'), o.dispatch_owner), 'tool')
+                -> o.tool_name);
         o.refused_by := @schema@.with_build(o.refused_by, v_builds ->> 'own');
         v_outcome := @schema@.build_verdict(o.refused_by, v_builds, (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = o.run_id));
         UPDATE @schema@.tool_operations x SET refused_by = o.refused_by WHERE x.operation_id = o.operation_id;
     END IF;
     IF v_outcome = 'waiting' THEN
-        INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds)
-        VALUES (o.operation_id, 'tool', o.tool_name, o.run_id, o.step_id, left(p_query ->> 'detail', 1000), o.refused_by)
-            ON CONFLICT (subject) DO UPDATE SET detail = excluded.detail, builds = excluded.builds;
+        INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds, pinned)
+        VALUES (o.operation_id, 'tool', o.tool_name, o.run_id, o.step_id, left(p_query ->> 'detail', 1000),
+                o.refused_by,
+                @schema@.pin_of(o.lane) IS NOT NULL)
+            ON CONFLICT (subject) DO UPDATE
+            SET detail = excluded.detail, builds = excluded.builds, pinned = excluded.pinned;
     END IF;
     RETURN QUERY SELECT jsonb_build_object('outcome', v_outcome);
 END $$;

@@ -14,7 +14,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    -- Only the builds of SDK workers are known for each run.
+    -- The build of a run is not known if its pod reported none.
     RETURN CASE WHEN coalesce(@schema@.run_build(r.run_id, 'infinity', NULL) <> v_deploy.build,
                               l.updated_at < v_deploy.at)
                      AND v_deploy.build = ANY (@schema@.handler_build_list(r.handler))
@@ -29,6 +29,18 @@ BEGIN
             WHERE live.name = p_handler);
 END $$;
 
+-- build_may_take: returns whether the run's pin and the ramps let a live build execute it. Internal.
+CREATE OR REPLACE FUNCTION @schema@.build_may_take(r @schema@.agent_runs, p_build text) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_process constant text := (SELECT report.process_id FROM @schema@.pod_builds report
+                                WHERE report.expires_at > statement_timestamp() AND report.build = p_build
+                                  AND r.handler = ANY (report.handlers) LIMIT 1);
+BEGIN
+    RETURN @schema@.takes_lane(r.lane, @schema@.build_view(v_process, 'handler', r.handler)
+                                       || jsonb_build_object('own', p_build));
+END $$;
+
 -- can_replay_now: returns whether a parked run replays a journal, and would start at once if it were woken. Internal.
 CREATE OR REPLACE FUNCTION @schema@.can_replay_now(r @schema@.agent_runs) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
@@ -38,7 +50,8 @@ BEGIN
        AND @schema@.failing_state(r.run_id) IS NULL AND NOT @schema@.gate_is_closed()
        AND r.tenant_id <> ALL (@schema@.paused_tenants())
        AND (SELECT limits.paused FROM @schema@.handler_limits limits WHERE limits.handler = r.handler) IS NOT TRUE
-       AND NOT EXISTS (SELECT FROM (SELECT queued.since FROM @schema@.ready queued WHERE queued.handler = r.handler
+       AND NOT EXISTS (SELECT FROM (SELECT queued.since FROM @schema@.ready queued
+                                    WHERE queued.handler = r.handler AND queued.lane = coalesce(r.lane, '')
                                     ORDER BY queued.priority DESC, queued.tenant_id, queued.since LIMIT 1) first
                        WHERE first.since < statement_timestamp() - interval '1 second');
 END $$;
@@ -58,6 +71,7 @@ BEGIN
         SELECT * INTO v_lease FROM @schema@.worker_leases lease WHERE lease.run_id = v_run.run_id;
         v_build := @schema@.newer_build(v_run, v_lease);
         CONTINUE WHEN v_build IS NULL;
+        CONTINUE WHEN NOT @schema@.build_may_take(v_run, v_build);
         SELECT * INTO v_lease FROM @schema@.worker_leases lease
         WHERE lease.run_id = v_run.run_id FOR NO KEY UPDATE SKIP LOCKED;
         CONTINUE WHEN NOT FOUND OR v_lease.owner IS NOT NULL;
@@ -67,9 +81,8 @@ BEGIN
         UPDATE @schema@.agent_runs run SET woke_reason = 'deploy', updated_at = clock_timestamp()
         WHERE run.run_id = v_run.run_id;
         -- In a rolling deploy, the older builds leave it alone.
-        UPDATE @schema@.worker_leases lease
-        SET refused_by = nullif(array_remove(@schema@.handler_build_list(v_run.handler), v_build), '{}')
-        WHERE lease.run_id = v_run.run_id;
+        PERFORM @schema@.set_refusals(v_run.run_id, v_run.lane,
+                                      nullif(array_remove(@schema@.handler_build_list(v_run.handler), v_build), '{}'));
         v_woken := v_woken || v_run.run_id;
     END LOOP;
     IF v_woken <> '{}' THEN
@@ -93,8 +106,10 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.give_up_last_replay(p_t timestamptz, p_run_id uuid) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    UPDATE @schema@.worker_leases lease SET owner = NULL, expires_at = p_t, updated_at = p_t, refused_by = NULL
+    UPDATE @schema@.worker_leases lease SET owner = NULL, expires_at = p_t, updated_at = p_t
     WHERE lease.run_id = p_run_id;
+    PERFORM @schema@.set_refusals(p_run_id, (SELECT run.lane FROM @schema@.agent_runs run WHERE run.run_id = p_run_id),
+                                  NULL);
     UPDATE @schema@.agent_runs run SET woke_reason = NULL, attempts = greatest(run.attempts - 1, 0), updated_at = p_t
     WHERE run.run_id = p_run_id;
     PERFORM @schema@.park_runs(ARRAY[p_run_id], p_t);

@@ -36,13 +36,6 @@ BEGIN
              WHERE x.own IS NOT NULL);
 END $$;
 
--- handlers_seen_by: builds_seen_by() for the handlers that have an SDK, and programs_seen_by() for the others.
-CREATE OR REPLACE FUNCTION @schema@.handlers_seen_by(p_owner text) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN @schema@.programs_seen_by(p_owner) || coalesce(@schema@.builds_seen_by(p_owner, 'handler'), '{}');
-END $$;
-
 -- build_at: the build with which a pod served a handler at a time. NULL if it reported none. p_process selects a connected build.
 CREATE OR REPLACE FUNCTION @schema@.build_at(p_pod text, p_handler text, p_at timestamptz, p_process text DEFAULT NULL) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
@@ -53,17 +46,25 @@ BEGIN
              ORDER BY b.since DESC LIMIT 1);
 END $$;
 
+-- run_leases: the pod, time and connected build of each lease of a run that is recorded.
+CREATE OR REPLACE FUNCTION @schema@.run_leases(p_run uuid) RETURNS TABLE (pod text, at timestamptz, build_process text)
+LANGUAGE sql STABLE AS $$
+    SELECT e.pod, e.at, e.build_process FROM @schema@.run_epochs e WHERE e.run_id = p_run
+    UNION ALL
+    SELECT @schema@.pod_of(r.started_by), r.started_at, @schema@.connected_build_of(r.started_by)
+      FROM @schema@.agent_runs r WHERE r.run_id = p_run
+    UNION ALL
+    SELECT @schema@.pod_of(h.owner), h.at, @schema@.connected_build_of(h.owner)
+      FROM @schema@.run_events h WHERE h.run_id = p_run AND h.kind = 'started'
+$$;
+
 -- run_build: the build that held a run at a time, or last before it, leaving out the builds p_except.
 CREATE OR REPLACE FUNCTION @schema@.run_build(p_run uuid, p_at timestamptz, p_except text[]) RETURNS text
 LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
     RETURN (SELECT b.build
               FROM @schema@.agent_runs r,
-                   LATERAL (SELECT e.pod, e.at, e.build_process FROM @schema@.run_epochs e WHERE e.run_id = p_run
-                            UNION ALL SELECT @schema@.pod_of(r.started_by), r.started_at, @schema@.connected_build_of(r.started_by)
-                            UNION ALL SELECT @schema@.pod_of(h.owner), h.at, @schema@.connected_build_of(h.owner) FROM @schema@.run_events h
-                                       WHERE h.run_id = p_run AND h.kind = 'started'
-                            ORDER BY 2 DESC) e,
+                   LATERAL (SELECT * FROM @schema@.run_leases(p_run) ORDER BY 2 DESC) e,
                    LATERAL @schema@.build_at(e.pod, r.handler, e.at, e.build_process) AS b(build)
              WHERE r.run_id = p_run AND e.at <= p_at AND (b.build = ANY (p_except)) IS NOT TRUE
              ORDER BY e.at DESC LIMIT 1);

@@ -143,6 +143,7 @@ BEGIN
     PERFORM @schema@.create_runs(t, n.runs);
     PERFORM @schema@.rewind_for_retry(n.prevs) WHERE v_actions && '{retry,resume}';
     PERFORM @schema@.resume_runs(t, n.run_ids, n.sources) WHERE 'resume' = ANY (v_actions);
+    PERFORM @schema@.inherit_sides(n.runs) WHERE EXISTS (SELECT FROM @schema@.builds b WHERE b.percent > 0);
     PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);
     PERFORM @schema@.delay_starts(n.run_ids) WHERE v_actions && '{retry,resume,restart}';
     UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.below_retry);

@@ -46,7 +46,7 @@ BEGIN
             r.handler = ANY (ARRAY(SELECT m.handler FROM @schema@.handler_limits m WHERE m.paused))
                 OR r.tenant_id = ANY (ARRAY(SELECT z.tenant_id FROM @schema@.tenant_pauses z WHERE z.paused)),
             r.plain IS NOT TRUE AND EXISTS (SELECT FROM @schema@.event_waits w WHERE w.run_id = r.run_id OFFSET 0),
-            @schema@.is_short_run(r, l.owner, l.epoch, t), r.admitted, r.plain)::@schema@.fenced_run
+            @schema@.is_short_run(r, l.owner, l.epoch, t), r.admitted, r.plain, r.lane)::@schema@.fenced_run
         FROM unnest(p_run_ids) WITH ORDINALITY AS u(run_id, n)
         LEFT JOIN @schema@.agent_runs r ON r.run_id = u.run_id
         LEFT JOIN @schema@.worker_leases l ON l.run_id = u.run_id

@@ -50,12 +50,13 @@ BEGIN
                        AND p_call.operation_id = concat_ws('/', r.tenant_id, p_run_id, p_call.step, 1)) IS NOT TRUE
             OR EXISTS (SELECT FROM @schema@.handler_limits m WHERE m.handler = r.handler AND @schema@.is_limited(m))
             OR EXISTS (SELECT FROM @schema@.tenant_pauses z WHERE z.tenant_id = r.tenant_id AND z.paused)
+            OR p_call.tool = ANY (c.routed_tools)
             OR EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = p_call.tool)
             OR EXISTS (SELECT FROM @schema@.tool_limits m WHERE m.tool_name = p_call.tool)
             OR EXISTS (SELECT FROM @schema@.tool_pauses p WHERE p.tool_name = p_call.tool)
             OR EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.run_id = p_run_id AND o.step_id = p_call.step)
             OR EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.status = 'prepared' AND o.tool_name = p_call.tool
-                       AND o.after_operation IS NULL AND o.priority > r.priority)
+                       AND o.lane = '' AND o.after_operation IS NULL AND o.priority > r.priority)
             OR NOT EXISTS (SELECT FROM @schema@.claim_durations d -- note_claim_duration() has nothing to add
                            WHERE d.ttl_ms >= p_call.claim_ms AND d.used_at > t - interval '10 minutes');
     END IF;

@@ -1,5 +1,17 @@
 -- The ledger rows that commit_step() writes. Internal; the caller holds the locks of the runs.
 
+-- is_own_call: whether the build that the run's pod has for the tool may take this call, without overtaking a higher
+-- priority in its lane.
+CREATE OR REPLACE FUNCTION @schema@.is_own_call(r @schema@.fenced_run, i @schema@.intent, p_routed boolean)
+RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_lane constant text := @schema@.call_lane(r.run_id, i.tool, i.compensates IS NOT NULL);
+BEGIN
+    RETURN (v_lane = '' AND p_routed IS NOT TRUE)
+        OR (@schema@.takes_lane(v_lane, @schema@.build_view(r.owner, 'tool', i.tool))
+            AND (@schema@.top_call_priority(i.tool, v_lane) > r.priority) IS NOT TRUE);
+END $$;
+
 -- claim_intents: true at the position (ord) of each intent that its tool allows to be sent now. The caller has seen the gate open.
 -- An intent is left to claim_operations() if it exceeds its tool's limits or would overtake a higher priority. With a limit, it does
 -- not overtake its own priority either. Limits by key are applied only by claim_operations().
@@ -12,6 +24,7 @@ DECLARE
     v_left    integer[]; -- by tool; NULL: no limit
     v_spent   integer[];
     v_waiting integer[]; -- by tool: the highest priority in its queue
+    v_routed  boolean[]; -- by tool
     v_longest bigint;
     k         integer;
     i         @schema@.intent;
@@ -24,16 +37,22 @@ BEGIN
             k := cardinality(v_tools);
             SELECT (SELECT m.key_interval IS NOT NULL FROM @schema@.tool_limits m WHERE m.tool_name = i.tool) AS by_key,
                    (SELECT p.probe_at IS NOT NULL FROM @schema@.tool_pauses p WHERE p.tool_name = i.tool) AS failing,
+                   (SELECT i.tool = ANY (c.routed_tools) FROM @schema@.control c) AS routed,
                    (SELECT o.priority FROM @schema@.tool_operations o
-                    WHERE o.status = 'prepared' AND o.tool_name = i.tool AND o.after_operation IS NULL AND o.priority IS NOT NULL
+                    WHERE o.status = 'prepared' AND o.tool_name = i.tool AND o.lane = ''
+                      AND o.after_operation IS NULL AND o.priority IS NOT NULL
                     ORDER BY o.priority DESC LIMIT 1) INTO x;
             v_waiting[k] := x.priority;
+            v_routed[k] := x.routed;
             IF x.by_key IS NOT NULL OR x.failing IS NOT NULL THEN
                 v_left[k] := CASE WHEN x.by_key OR x.failing THEN 0 ELSE (@schema@.tool_allowance(ARRAY[i.tool]) ->> i.tool)::integer END;
                 v_spent[k] := 0;
             END IF;
         END IF;
         CONTINUE WHEN v_waiting[k] > p_runs[i.item].priority;
+        IF v_routed[k] OR p_runs[i.item].lane <> '' THEN
+            CONTINUE WHEN NOT @schema@.is_own_call(p_runs[i.item], i, v_routed[k]);
+        END IF;
         IF v_left[k] IS NOT NULL THEN
             CONTINUE WHEN v_spent[k] >= v_left[k] OR v_waiting[k] = p_runs[i.item].priority;
             v_spent[k] := v_spent[k] + 1;
@@ -126,21 +145,26 @@ BEGIN
                    jsonb_build_object('token', p_commit_ids[x.item], 'until', x.until) FROM claims x)
         INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest, request_body,
             capability, declaration, retention_ms, external_key, compensates, created_at, updated_at, run_revision, priority,
-            status, dispatch_owner, dispatch_until, first_sent_at, escalate_at, revision, attempts, claimed_revision, claimed_attempt)
+            status, dispatch_owner, dispatch_until, first_sent_at, escalate_at, revision, attempts, claimed_revision, claimed_attempt,
+            lane)
         SELECT x.operation_id, p_runs[x.item].run_id, x.step, x.version, x.tool, x.digest, p_bodies[x.ord],
                x.capability, x.declaration, trunc(@schema@.declared(x.declaration, 'retention_ms')), x.external_key, x.compensates, t, t,
                p_runs[x.item].revision + 1, p_runs[x.item].priority, 'dispatching', x.owner, x.until, t,
-               t + @schema@.declared(x.declaration, 'escalate_after_ms')::float8 * interval '1 millisecond', 1, 1, 1, 1
+               t + @schema@.declared(x.declaration, 'escalate_after_ms')::float8 * interval '1 millisecond', 1, 1, 1, 1,
+               CASE WHEN p_runs[x.item].lane <> ''
+                    THEN @schema@.call_lane(p_runs[x.item].run_id, x.tool, x.compensates IS NOT NULL) ELSE '' END
         FROM claims x;
     END IF;
     IF num_nonnulls(VARIADIC o_claimed) IS DISTINCT FROM cardinality(p_intents) THEN
         INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest, request_body,
             capability, declaration, retention_ms, external_key, compensates, created_at, updated_at, run_revision, priority,
-            status, settled_at, after_operation, adopted_from, remote_id, result)
+            status, settled_at, after_operation, adopted_from, remote_id, result, lane)
         SELECT x.operation_id, p_runs[x.item].run_id, x.step, x.version, x.tool, x.digest, p_bodies[x.ord],
                x.capability, x.declaration, trunc(@schema@.declared(x.declaration, 'retention_ms')), x.external_key, x.compensates, t, t,
                p_runs[x.item].revision + 1, p_runs[x.item].priority, CASE WHEN s.settled THEN 'succeeded' ELSE 'prepared' END,
-               CASE WHEN s.settled THEN t END, x.after, a.operation_id, a.remote_id, a.result
+               CASE WHEN s.settled THEN t END, x.after, a.operation_id, a.remote_id, a.result,
+               CASE WHEN p_runs[x.item].lane <> ''
+                    THEN @schema@.call_lane(p_runs[x.item].run_id, x.tool, x.compensates IS NOT NULL) ELSE '' END
         FROM (SELECT * FROM unnest(p_intents) u WHERE NOT u.registered AND o_claimed[u.ord] IS NULL ORDER BY u.operation_id OFFSET 0) x
         LEFT JOIN LATERAL (SELECT o.operation_id, o.remote_id, o.result FROM @schema@.tool_operations o
                            WHERE o.operation_id = x.adopted OFFSET 0) a ON true

@@ -50,7 +50,7 @@ DECLARE
     v_retired constant name[] := '{
         action_stem, added_undo_marker, awaited_undos, backlog, cleanup_doubt, commit, duplicate_detail,
         finish_rollback, follows_failure, forgotten_work, guard_operation_transition, guard_run_transition,
-        handler_has, has_named_cleanup, input_conflict, is_atomic_event, is_exempt, is_repeated_step,
+        handler_has, handlers_seen_by, has_named_cleanup, input_conflict, is_atomic_event, is_exempt, is_repeated_step,
         last_journal_revision,
         note_tool_steps, own_compensations, planned_effect, received_signals, removed_cleanup, result_for_pods,
         rollback_was_added, run_has, run_has_new_defaults, same_call_in_child, skipped_in_family, skipped_work,

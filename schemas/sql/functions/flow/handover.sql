@@ -42,9 +42,11 @@ BEGIN
         UPDATE @schema@.agent_runs r
         SET wait_mode = NULL, woke_reason = NULL, updated_at = t, admitted = true,
             entity_key = (SELECT x.key FROM freed x WHERE x.next = r.run_id AND x.entity)
-        WHERE r.run_id = ANY (ARRAY(SELECT x.next FROM freed x)) RETURNING r.run_id, r.tenant_id, r.handler, r.priority
+        WHERE r.run_id = ANY (ARRAY(SELECT x.next FROM freed x))
+        RETURNING r.run_id, r.tenant_id, r.handler, r.priority, t,
+                  @schema@.queue_lane(r.run_id, r.handler, r.status, r.lane)
     ), queued AS (
-        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since) SELECT w.*, t FROM woken w)
+        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since, lane) SELECT * FROM woken)
     SELECT jsonb_object_agg(x.run_id, x.next) AS next, array_agg(x.key) FILTER (WHERE x.next IS NULL) AS idle,
            @schema@.save_states(array_agg(x.run_id) FILTER (WHERE x.entity_key_by IS NOT NULL)) INTO h FROM freed x;
     IF h.idle IS NOT NULL THEN

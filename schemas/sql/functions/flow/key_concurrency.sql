@@ -128,7 +128,7 @@ BEGIN
     END IF;
     WHILE p.adopt_priority IS NOT NULL AND cardinality(v_ids) < p_limit LOOP
         FOR y IN SELECT * FROM @schema@.ready x
-                 WHERE x.handler = p.handler AND x.priority = p.adopt_priority
+                 WHERE x.handler = p.handler AND x.lane = '' AND x.priority = p.adopt_priority
                    AND (x.tenant_id, x.since, x.run_id) > (coalesce(p.adopt_tenant, ''), p.adopt_since, p.adopt_run_id)
                  ORDER BY x.tenant_id, x.since, x.run_id LIMIT p_limit - cardinality(v_ids)
         LOOP
@@ -140,7 +140,7 @@ BEGIN
         CONTINUE WHEN FOUND;
         p.adopt_tenant := NULL;
         p.adopt_priority := (SELECT x.priority FROM @schema@.ready x
-                             WHERE x.handler = p.handler AND x.priority < p.adopt_priority
+                             WHERE x.handler = p.handler AND x.lane = '' AND x.priority < p.adopt_priority
                              ORDER BY x.priority DESC LIMIT 1);
     END LOOP;
     UPDATE @schema@.flow_policies x

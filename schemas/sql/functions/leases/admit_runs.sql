@@ -37,12 +37,15 @@ END $$;
 
 -- claim_window: how many ready runs of a handler a claim examines. admit_runs() prefetches nothing if the first run after the
 -- free slots may start only once, so the rest need not be locked and measured. Internal.
-CREATE OR REPLACE FUNCTION @schema@.claim_window(p_handler text, p_slots bigint, p_prefetch bigint, p_except uuid[]) RETURNS bigint
+CREATE OR REPLACE FUNCTION @schema@.claim_window(p_handler text, p_lane text, p_slots bigint, p_prefetch bigint,
+    p_except uuid[]) RETURNS bigint
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF p_prefetch > 0 THEN
         PERFORM FROM @schema@.agent_runs r
-        WHERE r.run_id = (SELECT y.run_id FROM @schema@.ready y WHERE y.handler = p_handler AND y.priority IS NOT NULL AND y.run_id <> ALL (p_except)
+        WHERE r.run_id = (SELECT y.run_id FROM @schema@.ready y
+                          WHERE y.handler = p_handler AND y.lane = p_lane AND y.priority IS NOT NULL
+                            AND y.run_id <> ALL (p_except)
                           ORDER BY y.priority DESC, y.tenant_id, y.since, y.run_id OFFSET p_slots LIMIT 1)
           AND r.max_attempts = 1;
         IF FOUND THEN

@@ -2,6 +2,7 @@
 --                                                                                                     interface; worker
 --
 -- Takes up to p_limit ready runs, by priority, then tenants in turn, then the oldest, within the limits of their handlers.
+-- It reads only the lanes of the owner's build (model/lanes.sql), which take turns.
 -- Never waits for a row. Otherwise as acquire.
 -- Runs whose lease has run out are ready once the sweep has seen them.
 --   p_except  runs that are left to others: this pod has no key for what they hold (may be left out)
@@ -72,30 +73,43 @@ BEGIN
     -- Lock: each handler's front, the row locks taken in that order and under the limit; what somebody else holds is
     -- passed over.
     SELECT array_agg(q.run_id) AS ids, array_agg(q.handler) AS handlers, array_agg(q.priority) AS priorities,
-           array_agg(q.tenant_id) AS tenants INTO v_front
-    FROM (SELECT c.run_id, h.handler, c.tenant_id, c.priority, c.since,
+           array_agg(q.tenant_id) AS tenants, array_agg(q.lane) AS lanes INTO v_front
+    FROM (SELECT c.run_id, h.handler, w.lane, c.tenant_id, c.priority, c.since,
                  CASE WHEN p_slots IS NOT NULL THEN
-                     row_number() OVER (PARTITION BY h.handler ORDER BY c.priority DESC, c.since, c.run_id) END AS turn
+                     row_number() OVER (PARTITION BY h.handler, w.n ORDER BY c.priority DESC, c.since, c.run_id)
+                 END AS turn
           FROM (SELECT u.handler, array_position(p_handlers, u.handler) AS n FROM unnest(v_handlers) AS u(handler)) h
+          CROSS JOIN LATERAL unnest(CASE WHEN h.handler = ANY (v_control.routed_handlers)
+                                           OR (SELECT true FROM @schema@.ready y
+                                               WHERE y.handler = h.handler AND y.lane > ''
+                                               ORDER BY y.lane LIMIT 1)
+                                         THEN @schema@.open_lanes(p_owner, h.handler) ELSE '{""}' END)
+              WITH ORDINALITY AS w(lane, n)
           CROSS JOIN LATERAL (SELECT y.run_id, y.tenant_id, y.priority, y.since
                               FROM @schema@.ready y JOIN @schema@.worker_leases l ON l.run_id = ANY (ARRAY[y.run_id])
-                              WHERE y.handler = h.handler AND y.run_id <> ALL (v_except)
+                              WHERE y.handler = h.handler AND y.lane = w.lane AND y.run_id <> ALL (v_except)
                                 AND y.priority IS NOT NULL AND y.tenant_id <> ALL ((SELECT @schema@.paused_tenants())::text[])
                                 -- Rechecked under the lock: a run that another claim just took must not count towards the limit.
                                 AND (l.owner IS NULL OR l.expires_at <= clock_timestamp()) AND @schema@.lingers(l.lingering, now()) IS NOT TRUE
                                 AND (l.failed_on IS NULL OR NOT @schema@.is_for_another_pod(l.failed_on, p_owner, y.since))
-                                AND (l.refused_by IS NULL OR NOT @schema@.is_for_another_build(l.refused_by,
-                                     (SELECT @schema@.handlers_seen_by(p_owner)) -> y.handler))
                                 AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0
                                      OR (SELECT NOT @schema@.is_crash_suspect(r.attempts, r.max_attempts)
                                          FROM @schema@.agent_runs r WHERE r.run_id = y.run_id))
                               ORDER BY y.priority DESC, y.tenant_id, y.since, y.run_id
-                              LIMIT least(v_most, @schema@.claim_window(h.handler, p_slots[h.n], p_prefetch[h.n], v_except) + v_most - p_limit,
+                              LIMIT least(v_most, @schema@.claim_window(h.handler, w.lane, p_slots[h.n], p_prefetch[h.n], v_except)
+                                                      + v_most - p_limit,
                                           (v_allowed ->> h.handler)::bigint)
                               FOR NO KEY UPDATE OF l SKIP LOCKED) c
-          ORDER BY c.priority DESC, turn, c.since, c.run_id LIMIT v_most) q;
-    v_fair := @schema@.fair_share(v_front.ids, v_front.handlers, v_front.priorities, v_front.tenants, v_except, p_suspects, p_owner);
+          ORDER BY c.priority DESC, turn, w.n, c.since, c.run_id LIMIT v_most) q;
+    v_fair := @schema@.fair_share(v_front.ids, v_front.handlers, v_front.lanes, v_front.priorities, v_front.tenants,
+                                  v_except, p_suspects, p_owner);
     v_ids := coalesce(v_fair, v_front.ids);
+    IF v_allowed IS NOT NULL AND '' <> ANY (v_front.lanes) THEN -- each lane has offered the handler's whole allowance
+        v_ids := ARRAY(SELECT u.run_id
+                       FROM (SELECT i.*, row_number() OVER (PARTITION BY i.handler ORDER BY i.ord) AS nth
+                             FROM unnest(v_ids, v_front.handlers) WITH ORDINALITY AS i(run_id, handler, ord)) u
+                       WHERE (u.nth > (v_allowed ->> u.handler)::bigint) IS NOT TRUE ORDER BY u.ord);
+    END IF;
     SELECT array_agg(i.run_id ORDER BY i.ord) INTO v_ids
     FROM unnest(v_ids) WITH ORDINALITY AS i(run_id, ord)
     CROSS JOIN LATERAL (SELECT 1 FROM @schema@.agent_runs r WHERE r.run_id = i.run_id
@@ -113,12 +127,13 @@ BEGIN
     END IF;
 
     -- Decide and write. What somebody else took between the look and the lock is dropped.
-    k := @schema@.take_runs(t, p_owner, p_token, v_ids, p_ttl_ms, p_handlers, true, p_slots, p_prefetch, p_suspects, p_defer);
+    k := @schema@.take_runs(t, p_owner, p_token, v_ids, p_ttl_ms, p_handlers, true, p_slots, p_prefetch, p_suspects, p_defer,
+                            v_control.routed_handlers);
     IF v_allowed IS NOT NULL THEN
         PERFORM @schema@.spend_handler_tokens(t, v_allowed, v_ids, k.o_outcomes);
     END IF;
     IF v_fair IS NOT NULL THEN
-        PERFORM @schema@.end_turns(v_ids, k.o_outcomes);
+        PERFORM @schema@.end_turns(v_ids, k.o_outcomes, v_fair, v_front.lanes);
     END IF;
     RETURN QUERY
     SELECT c.* FROM @schema@.step_contexts(@schema@.ordinals(cardinality(v_ids)), v_ids, k.o_outcomes, k.o_takeovers,

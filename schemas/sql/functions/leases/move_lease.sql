@@ -48,9 +48,12 @@ BEGIN
         INSERT INTO @schema@.claims (token, owner, run_ids, epochs, made_at) VALUES (p_token, p_owner, ARRAY[p_run_id], ARRAY[l.epoch + 1], t);
     END IF;
     IF v_outcome = 'acquired' AND r.status = 'running' THEN
-        DELETE FROM @schema@.run_epochs e WHERE e.run_id = p_run_id AND e.slot = (l.epoch + 1) % 100;
         INSERT INTO @schema@.run_epochs (run_id, slot, epoch, at, previous_ended_at, pod, build_process)
-        VALUES (p_run_id, (l.epoch + 1) % 100, l.epoch + 1, t, t, @schema@.pod_of(p_owner), @schema@.connected_build_of(p_owner));
+        VALUES (p_run_id, (l.epoch + 1) % 100, l.epoch + 1, t, t, @schema@.pod_of(p_owner),
+                @schema@.connected_build_of(p_owner))
+        ON CONFLICT ON CONSTRAINT run_epochs_pkey DO UPDATE
+        SET epoch = excluded.epoch, at = t, previous_ended_at = t, ready_at = NULL, pod = excluded.pod,
+            build_process = excluded.build_process, cause = NULL;
         -- As in take_runs(), the previous pod can still learn whether its last write was applied.
         UPDATE @schema@.agent_runs x
            SET prev_commit_id = x.commit_id, prev_commit_epoch = x.commit_epoch, prev_commit_revision = x.commit_revision,

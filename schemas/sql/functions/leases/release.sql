@@ -55,8 +55,9 @@ BEGIN
     -- Write.
     UPDATE @schema@.worker_leases l SET owner = NULL, expires_at = t, updated_at = t WHERE l.run_id = ANY (v_release);
     -- A prefetched run has no counted attempt. It returns to its old position in the queue.
-    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-    SELECT r.run_id, r.tenant_id, r.handler, r.priority, CASE WHEN r.attempts = 0 THEN r.created_at ELSE t END
+    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since, lane)
+    SELECT r.run_id, r.tenant_id, r.handler, r.priority, CASE WHEN r.attempts = 0 THEN r.created_at ELSE t END,
+           coalesce(r.lane, '')
     FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ready)
     ORDER BY r.run_id ON CONFLICT (run_id) DO NOTHING;
     IF v_parked IS NOT NULL THEN

@@ -4,12 +4,14 @@
 -- p_skip: the caller may not wait for a row; a run that would end is left alone (busy) when somebody works on one of its
 -- operations.
 -- p_slots, p_prefetch, p_suspects: the free capacity of the pod (admit_runs). A run that does not fit is not_ready.
+-- p_routed: control.routed_handlers. A run whose lane is not for the owner's build is not_ready too.
 -- Outcomes: acquired, busy, missing, terminal, not_ready, attempts_exhausted, deadline_exceeded, context_too_large. The
 -- last three end the run.
 -- Locks: operations (of runs that end).
 CREATE OR REPLACE FUNCTION @schema@.take_runs(p_t timestamptz, p_owner text, p_token uuid, p_run_ids uuid[],
     p_ttl_ms bigint, p_handlers text[], p_skip boolean,
     p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL, p_defer boolean DEFAULT false,
+    p_routed text[] DEFAULT NULL,
     OUT o_outcomes text[], OUT o_takeovers boolean[], OUT o_takeover_ms bigint[], OUT o_started boolean[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -18,6 +20,9 @@ DECLARE
     v_take    uuid[];
     v_epochs  bigint[];
     v_limited boolean;
+    v_routed  boolean;
+    v_views   jsonb;
+    v_held    uuid[];
     v_waiting uuid[];
     v_lapsed  uuid[];
     v_fail    uuid[];
@@ -34,9 +39,10 @@ BEGIN
            array_agg(d.run_id) FILTER (WHERE d.lapsed_at IS NOT NULL),
            array_agg(d.run_id) FILTER (WHERE d.outcome = ANY (v_ends)),
            array_agg(d.outcome) FILTER (WHERE d.outcome = ANY (v_ends)),
-           bool_or(d.attempts > 0 OR d.ord > p_slots[array_position(p_handlers, d.handler)]) FILTER (WHERE d.outcome = 'acquired')
-    INTO o_outcomes, o_takeovers, o_takeover_ms, o_started, v_take, v_lapsed, v_fail, v_reasons, v_limited
-    FROM (SELECT i.ord, i.run_id, r.status, r.handler, r.attempts,
+           bool_or(d.attempts > 0 OR d.ord > p_slots[array_position(p_handlers, d.handler)]) FILTER (WHERE d.outcome = 'acquired'),
+           bool_or(d.routed)
+    INTO o_outcomes, o_takeovers, o_takeover_ms, o_started, v_take, v_lapsed, v_fail, v_reasons, v_limited, v_routed
+    FROM (SELECT i.ord, i.run_id, r.status, r.handler, r.attempts, r.lane <> '' OR r.handler = ANY (p_routed) AS routed,
                  CASE WHEN l.ran_out THEN l.lapsed_at WHEN l.owner IS NOT NULL THEN l.expires_at END AS lapsed_at,
                  CASE WHEN r.run_id IS NULL OR l.run_id IS NULL THEN 'missing'
                       WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'
@@ -48,8 +54,9 @@ BEGIN
                       WHEN r.attempts >= r.max_attempts THEN 'attempts_exhausted'
                       WHEN r.attempts >= @schema@.crash_limit() AND r.max_attempts = @schema@.no_attempt_limit() THEN 'crashing'
                       WHEN l.failed_on IS NOT NULL AND @schema@.is_for_another_pod(l.failed_on, p_owner, y.since) THEN 'not_ready'
-                      WHEN l.refused_by IS NOT NULL AND @schema@.is_for_another_build(l.refused_by,
-                           (SELECT @schema@.handlers_seen_by(p_owner)) -> r.handler) THEN 'not_ready'
+                      WHEN (r.lane <> '' OR r.handler = ANY (p_routed)) IS TRUE
+                           AND NOT @schema@.takes_lane(coalesce(r.lane, y.lane),
+                                   (SELECT @schema@.run_views(p_owner, p_run_ids)) -> r.handler) THEN 'not_ready'
                       WHEN r.status = 'pending' AND r.admitted IS NULL
                            AND (SELECT p.key_concurrency FROM @schema@.flow_policies p
                                 WHERE p.handler = r.handler) IS NOT NULL
@@ -72,9 +79,22 @@ BEGIN
         PERFORM @schema@.block_crashing_runs(p_t, ARRAY(SELECT p_run_ids[n] FROM unnest(array_positions(o_outcomes, 'crashing')) n));
         o_outcomes := array_replace(o_outcomes, 'crashing', 'not_ready');
     END IF;
-    IF v_limited AND p_slots IS NOT NULL THEN
+    IF v_routed AND v_take IS NOT NULL THEN
+        v_views := @schema@.run_views(p_owner, v_take);
+        p_prefetch := @schema@.prefetch_without_pins(p_handlers, p_prefetch, v_views);
+    END IF;
+    v_limited := v_limited AND p_slots IS NOT NULL;
+    IF v_limited THEN
         SELECT a.o_admitted, a.o_prefetched INTO v_take, v_waiting
         FROM @schema@.admit_runs(v_take, p_handlers, p_slots, p_prefetch, p_suspects) a;
+    END IF;
+    IF v_views IS NOT NULL THEN
+        v_held := @schema@.bind_runs(v_take, v_views);
+    END IF;
+    IF v_held IS NOT NULL THEN
+        v_take := (SELECT array_agg(u.run_id) FROM unnest(v_take) AS u(run_id) WHERE u.run_id <> ALL (v_held));
+    END IF;
+    IF v_limited OR v_held IS NOT NULL THEN
         SELECT array_agg(CASE WHEN o.outcome = 'acquired' AND NOT o.taken THEN 'not_ready' ELSE o.outcome END),
                array_agg(o.takeover AND o.taken), array_agg(o.started AND o.taken)
         INTO o_outcomes, o_takeovers, o_started

@@ -66,14 +66,17 @@ SET search_path = pg_catalog, @schema@, pg_temp
 SET enable_bitmapscan = off -- it would read the tool's whole backlog to find the oldest calls
 AS $$
 DECLARE
-    v_unsent   text[];
+    v_ids    text[];
+    v_routed boolean;
+    v_lane   text;
 BEGIN
     IF p_kind = 'again' THEN
         RETURN ARRAY(
             SELECT o.operation_id
               FROM @schema@.tool_operations o
              WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t
-               AND (o.refused_by IS NULL OR NOT @schema@.is_for_another_build(o.refused_by, (SELECT @schema@.builds_seen_by(p_owner, 'tool') -> p_tool)))
+               AND @schema@.takes_lane(@schema@.with_refusals(o.lane, o.refused_by),
+                                       (SELECT @schema@.build_view(p_owner, 'tool', p_tool)))
                AND o.attempts > o.attempts_not_sent AND coalesce(o.query_until <= t, true)
                AND @schema@.may_repeat_key(o, p_until) AND o.approval IS DISTINCT FROM 'pending'
                AND (o.queried_attempt = o.attempts OR NOT @schema@.has_query(o.capability, o.declaration))
@@ -86,22 +89,30 @@ BEGIN
              WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t
                AND o.attempts > o.attempts_not_sent AND coalesce(o.query_until <= t, true)
                AND @schema@.is_asked_next(o, p_until)
+               AND @schema@.takes_lane(o.lane, (SELECT @schema@.build_view(p_owner, 'tool', p_tool)))
                AND o.operation_id <> ALL (p_not)
              ORDER BY o.not_before FOR NO KEY UPDATE OF o SKIP LOCKED LIMIT p_limit);
     END IF;
-    SELECT array_agg(l.operation_id) INTO v_unsent FROM (
+    SELECT coalesce(array_agg(l.operation_id), '{}'),
+           (SELECT p_tool = ANY (c.routed_tools) FROM @schema@.control c)
+           OR (SELECT true FROM @schema@.tool_operations o
+               WHERE o.status = 'prepared' AND o.tool_name = p_tool AND o.lane > '' ORDER BY o.lane LIMIT 1)
+    INTO v_ids, v_routed FROM (
         SELECT o.operation_id
           FROM @schema@.tool_operations o
           JOIN @schema@.agent_runs r ON r.run_id = o.run_id
          WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t
            AND o.attempts = o.attempts_not_sent AND o.approval IS DISTINCT FROM 'pending'
            AND r.tenant_id <> ALL ((SELECT @schema@.paused_tenants())::text[])
-           AND (o.refused_by IS NULL OR NOT @schema@.is_for_another_build(o.refused_by, (SELECT @schema@.builds_seen_by(p_owner, 'tool') -> p_tool)))
+           AND @schema@.takes_lane(@schema@.with_refusals(o.lane, o.refused_by),
+                                   (SELECT @schema@.build_view(p_owner, 'tool', p_tool)))
            AND (r.status IN ('pending', 'running') OR o.detached)
            AND o.operation_id <> ALL (p_not)
          ORDER BY o.not_before FOR NO KEY UPDATE OF o SKIP LOCKED LIMIT p_limit) l;
-    p_limit := p_limit - coalesce(cardinality(v_unsent), 0);
-    RETURN coalesce(v_unsent, '{}') || @schema@.choose_prepared(p_tool, p_limit, p_not);
+    FOREACH v_lane IN ARRAY CASE WHEN v_routed THEN @schema@.open_call_lanes(p_owner, p_tool) ELSE '{""}' END LOOP
+        v_ids := v_ids || @schema@.choose_prepared(p_tool, v_lane, p_limit - cardinality(v_ids), p_not);
+    END LOOP;
+    RETURN v_ids;
 END
 $$;
 

@@ -46,7 +46,8 @@ BEGIN
         (SELECT 'build ' || b.build FROM @schema@.pod_builds b
          WHERE b.process_id = @schema@.process_of(p_pod) ORDER BY b.since DESC LIMIT 1),
         (SELECT 'build ' || b.build FROM @schema@.pod_builds b
-         WHERE b.pod = p_pod AND p_name = ANY (CASE p_kind WHEN 'tool' THEN b.tools ELSE b.handlers END)
+         WHERE b.pod = p_pod AND NOT b.program
+           AND p_name = ANY (CASE p_kind WHEN 'tool' THEN b.tools ELSE b.handlers END)
          ORDER BY b.since DESC LIMIT 1),
         'pod ' || @schema@.pod_of(p_pod || '/'));
 END $$;

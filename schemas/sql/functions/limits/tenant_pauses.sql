@@ -6,32 +6,37 @@ CREATE OR REPLACE FUNCTION @schema@.sweep_tenant_pauses(p_limit integer) RETURNS
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_handler  text;
+    v_lane     text;
     v_priority bigint;
     v_remain   boolean;
     p          @schema@.tenant_pauses;
 BEGIN
     FOR p IN SELECT * FROM @schema@.tenant_pauses FOR UPDATE SKIP LOCKED LOOP
-        v_handler := '';
         v_remain := p.paused;
+        FOR v_handler, v_lane IN SELECT h.name, w.lane FROM unnest(@schema@.ready_handlers()) AS h(name),
+                                                            @schema@.ready_lanes(h.name) AS w(lane)
         LOOP
-            v_handler := (SELECT y.handler FROM @schema@.ready y WHERE y.handler > v_handler ORDER BY y.handler LIMIT 1);
-            EXIT WHEN v_handler IS NULL;
             v_priority := 2147483648;
             WHILE p.paused LOOP
-                v_priority := (SELECT y.priority FROM @schema@.ready y WHERE y.handler = v_handler AND y.priority < v_priority
+                v_priority := (SELECT y.priority FROM @schema@.ready y
+                               WHERE y.handler = v_handler AND y.lane = v_lane AND y.priority < v_priority
                                ORDER BY y.priority DESC LIMIT 1);
                 EXIT WHEN v_priority IS NULL;
                 UPDATE @schema@.ready x SET priority = NULL WHERE x.run_id = ANY (ARRAY(
-                    SELECT y.run_id FROM @schema@.ready y WHERE y.handler = v_handler AND y.priority = v_priority AND y.tenant_id = p.tenant_id
+                    SELECT y.run_id FROM @schema@.ready y
+                    WHERE y.handler = v_handler AND y.lane = v_lane AND y.priority = v_priority
+                      AND y.tenant_id = p.tenant_id
                     LIMIT p_limit FOR UPDATE SKIP LOCKED));
             END LOOP;
             CONTINUE WHEN p.paused;
             UPDATE @schema@.ready x SET priority = (SELECT r.priority FROM @schema@.agent_runs r WHERE r.run_id = x.run_id)
             WHERE x.run_id = ANY (ARRAY(
-                SELECT y.run_id FROM @schema@.ready y WHERE y.handler = v_handler AND y.priority IS NULL AND y.tenant_id = p.tenant_id
+                SELECT y.run_id FROM @schema@.ready y
+                WHERE y.handler = v_handler AND y.lane = v_lane AND y.priority IS NULL AND y.tenant_id = p.tenant_id
                 ORDER BY y.priority DESC, y.since LIMIT p_limit FOR UPDATE SKIP LOCKED));
             v_remain := v_remain OR EXISTS (SELECT FROM @schema@.ready y
-                                            WHERE y.handler = v_handler AND y.priority IS NULL AND y.tenant_id = p.tenant_id);
+                                            WHERE y.handler = v_handler AND y.lane = v_lane AND y.priority IS NULL
+                                              AND y.tenant_id = p.tenant_id);
         END LOOP;
         DELETE FROM @schema@.tenant_pauses x WHERE x.tenant_id = p.tenant_id AND NOT v_remain;
     END LOOP;

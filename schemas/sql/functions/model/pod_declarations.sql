@@ -72,12 +72,13 @@ CREATE OR REPLACE FUNCTION @schema@.live_builds(p_kind text) RETURNS TABLE (name
 LANGUAGE sql STABLE AS $$
     SELECT n.name, b.build, b.pod, b.process_id
       FROM @schema@.pod_builds b, unnest(CASE p_kind WHEN 'handler' THEN b.handlers ELSE b.tools END) AS n(name)
-     WHERE b.expires_at > statement_timestamp()
+     WHERE b.expires_at > statement_timestamp() AND NOT (b.program AND p_kind = 'handler')
     UNION ALL
     SELECT n.name, 'unknown', p.pod, NULL
       FROM @schema@.pod_reports p, jsonb_object_keys(p.slots) AS n(name)
      WHERE p_kind = 'handler' AND p.expires_at > statement_timestamp()
-       AND NOT EXISTS (SELECT FROM @schema@.pod_builds b WHERE b.pod = p.pod AND b.expires_at > p.started_at)
+       AND NOT EXISTS (SELECT FROM @schema@.pod_builds b WHERE b.pod = p.pod AND b.expires_at > p.started_at
+                                                         AND NOT b.program)
 $$;
 
 -- builds_seen_by: maps each name that the owner's pod serves to {own: its build, live: all live builds}.

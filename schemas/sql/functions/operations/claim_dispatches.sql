@@ -89,8 +89,11 @@ BEGIN
                         AND EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = o.tool_name
                                       AND (a.required OR NOT @schema@.is_charged(o.operation_id, o.external_key))
                                     OFFSET 0) THEN 'not_ready'
-                   WHEN o.refused_by IS NOT NULL AND @schema@.is_for_another_build(o.refused_by,
-                        (SELECT @schema@.builds_seen_by(p_owner, 'tool')) -> o.tool_name) THEN 'not_ready'
+                   WHEN (o.lane <> '' OR o.refused_by IS NOT NULL
+                         OR o.tool_name = ANY ((SELECT c.routed_tools FROM @schema@.control c)::text[]))
+                        AND NOT @schema@.takes_lane(@schema@.with_refusals(o.lane, o.refused_by),
+                                (SELECT @schema@.build_views(p_owner, 'tool', @schema@.claim_tools(NULL, v_locked)))
+                                    -> o.tool_name) THEN 'not_ready'
                    WHEN p_which = 'new' THEN CASE
                        WHEN r.status NOT IN ('pending', 'running') AND NOT o.detached
                            THEN 'terminal'
@@ -102,12 +105,13 @@ BEGIN
                        WHEN r.tenant_id = ANY ((SELECT @schema@.paused_tenants())::text[]) THEN 'not_ready'
                        -- At a limited tool, a hint must not take another tenant's turn.
                        WHEN p_operation_ids IS NOT NULL AND o.status = 'prepared' AND v_allowed ? o.tool_name
-                            AND cardinality(@schema@.calling_tenants(o.tool_name, o.priority, NULL, 2)) > 1 THEN 'not_ready'
+                            AND cardinality(@schema@.calling_tenants(o.tool_name, o.lane, o.priority, NULL, 2)) > 1
+                           THEN 'not_ready'
                        -- A hint must not take the slot that a higher priority is waiting for.
                        WHEN p_operation_ids IS NOT NULL AND o.status = 'prepared' AND EXISTS (
                             SELECT FROM @schema@.tool_operations h
-                             WHERE h.status = 'prepared' AND h.tool_name = o.tool_name AND h.priority > o.priority
-                               AND h.after_operation IS NULL) THEN 'not_ready'
+                             WHERE h.status = 'prepared' AND h.tool_name = o.tool_name AND h.lane = o.lane
+                               AND h.priority > o.priority AND h.after_operation IS NULL) THEN 'not_ready'
                        ELSE 'claimed' END
                    WHEN o.status = 'prepared' OR o.attempts = o.attempts_not_sent THEN 'not_ready'
                    WHEN NOT @schema@.may_repeat_key(o, v_until) THEN 'not_allowed'

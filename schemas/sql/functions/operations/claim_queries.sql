@@ -66,7 +66,7 @@ BEGIN
         v_tools := @schema@.claim_tools(p_tools, NULL);
         v_allowed := @schema@.tool_allowance(v_tools);
         v_ids := @schema@.claim_choose('query', @schema@.spare(p_limit, p_careful), v_tools, v_allowed,
-                                       clock_timestamp() + p_ttl_ms * interval '1 millisecond');
+                                       clock_timestamp() + p_ttl_ms * interval '1 millisecond', p_owner);
         v_ids := @schema@.fitting_requests(v_ids);
         t := clock_timestamp();
         SELECT array_agg(o.operation_id ORDER BY i.ord), array_agg('claimed'::text) INTO v_ids, v_outcomes

@@ -38,7 +38,9 @@ BEGIN
         IF (p_handler[n] = p_handler[v_checked] AND p_tenant[n] = p_tenant[v_checked]) IS NOT TRUE THEN
             v_checked := n;
             v_queued := p_handler[n] = ANY (v_limited)
-                OR (SELECT true FROM @schema@.ready y WHERE y.handler = p_handler[n] AND y.priority IS NOT NULL LIMIT 1)
+                OR (SELECT p_handler[n] = ANY (c.routed_handlers) FROM @schema@.control c)
+                OR (SELECT true FROM @schema@.ready y
+                    WHERE y.handler = p_handler[n] AND y.lane = '' AND y.priority IS NOT NULL LIMIT 1)
                 OR (SELECT p.enabled FROM @schema@.flow_policies p WHERE p.handler = p_handler[n])
                 OR (SELECT z.paused FROM @schema@.tenant_pauses z WHERE z.tenant_id = p_tenant[n]);
         END IF;

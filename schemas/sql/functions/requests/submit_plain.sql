@@ -20,9 +20,11 @@ BEGIN
     SELECT p_tenant, p_task, p_run_id, @schema@.stored_digest(p_input_digest)
     WHERE NOT EXISTS (SELECT FROM @schema@.flow_policies p WHERE p.handler = p_handler AND p.enabled)
       AND NOT (v_leased AND (
-          EXISTS (SELECT FROM @schema@.handler_limits m WHERE m.handler = p_handler AND @schema@.is_limited(m))
+          (p_handler = ANY (c.routed_handlers)) IS TRUE
+          OR EXISTS (SELECT FROM @schema@.handler_limits m WHERE m.handler = p_handler AND @schema@.is_limited(m))
           OR EXISTS (SELECT FROM @schema@.tenant_pauses z WHERE z.tenant_id = p_tenant AND z.paused)
-          OR EXISTS (SELECT FROM @schema@.ready y WHERE y.handler = p_handler AND y.priority IS NOT NULL)))
+          OR EXISTS (SELECT FROM @schema@.ready y
+                     WHERE y.handler = p_handler AND y.lane = '' AND y.priority IS NOT NULL)))
     ON CONFLICT DO NOTHING;
     IF v_timeout IS NOT NULL THEN
         v_timeout := set_config('lock_timeout', v_timeout, true);
@@ -59,8 +61,9 @@ BEGIN
     VALUES (p_run_id, p_owner, v_leased::integer, coalesce(t + p_ttl_ms * interval '1 millisecond', 'epoch'), t,
         p_handler);
     IF NOT v_leased THEN
-        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-        VALUES (p_run_id, p_tenant, p_handler, coalesce(p_priority, 0), t);
+        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since, lane)
+        VALUES (p_run_id, p_tenant, p_handler, coalesce(p_priority, 0), t,
+            CASE WHEN p_handler = ANY (c.routed_handlers) THEN @schema@.starting_lane(p_run_id, p_handler) ELSE '' END);
     END IF;
     IF c.omits_started OR NOT v_leased OR p_handler = @schema@.call_handler() THEN
         RETURN true;

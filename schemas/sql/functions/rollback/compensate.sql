@@ -125,7 +125,7 @@ BEGIN
      WHERE o.operation_id = i.operation_id AND i.outcome = 'registered';
     INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest,
         request_body, status, capability, declaration, retention_ms, external_key, compensates, detached, created_at,
-        updated_at, priority, remote_id)
+        updated_at, priority, remote_id, lane)
     SELECT v_names[i.ord], o.run_id, v_steps[i.ord], o.effect_version,
            CASE WHEN v.entity IS NULL THEN i.tool ELSE 'holdfast.task' END, i.digest, i.body, 'prepared',
            coalesce(i.capability, 'none'),
@@ -135,7 +135,8 @@ BEGIN
                                          || jsonb_strip_nulls(jsonb_build_object('handler', v.entity)),
            trunc(@schema@.declared(i.declaration, 'retention_ms'))::bigint, coalesce(i.external_key, v_names[i.ord]),
            o.operation_id, true, t, t, coalesce(o.priority, 0), -- detached: its run has ended
-           CASE WHEN v.entity IS NOT NULL THEN @schema@.child_task_id(o.run_id, v_steps[i.ord], o.effect_version) END
+           CASE WHEN v.entity IS NOT NULL THEN @schema@.child_task_id(o.run_id, v_steps[i.ord], o.effect_version) END,
+           @schema@.call_lane(o.run_id, i.tool, true)
       FROM unnest(p_operation_ids, p_tool, p_body, p_digest, p_capability, p_declaration, p_external_key, v_outcomes)
            WITH ORDINALITY AS i(operation_id, tool, body, digest, capability, declaration, external_key, outcome, ord)
       JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id

@@ -33,8 +33,10 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     DELETE FROM @schema@.ready y WHERE y.run_id = ANY (p_run_ids);
     DELETE FROM @schema@.timers m WHERE m.run_id = ANY (p_run_ids);
-    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-    SELECT r.run_id, r.tenant_id, r.handler, r.priority, r.updated_at FROM @schema@.agent_runs r
+    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since, lane)
+    SELECT r.run_id, r.tenant_id, r.handler, r.priority, r.updated_at,
+           @schema@.queue_lane(r.run_id, r.handler, r.status, r.lane)
+    FROM @schema@.agent_runs r
     WHERE r.run_id = ANY (p_run_ids) AND r.wait_mode IS NULL;
     INSERT INTO @schema@.timers (run_id, at)
     SELECT r.run_id, least(r.wait_until, r.deadline) FROM @schema@.agent_runs r

@@ -91,8 +91,11 @@ BEGIN
         PERFORM @schema@.hold_for_flow(p_t, ARRAY(SELECT n FROM unnest(p_runs) n WHERE n.run_id = ANY (v_held)));
     END IF;
     IF cardinality(v_held) < v_queued THEN
-        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-        SELECT n.run_id, n.tenant_id, n.handler, coalesce(n.priority, 0), p_t FROM unnest(p_runs) n
+        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since, lane)
+        SELECT n.run_id, n.tenant_id, n.handler, coalesce(n.priority, 0), p_t,
+               CASE WHEN n.handler = ANY ((SELECT c.routed_handlers FROM @schema@.control c)::text[])
+                    THEN @schema@.starting_lane(n.run_id, n.handler) ELSE '' END
+        FROM unnest(p_runs) n
         WHERE coalesce(n.not_before <= p_t, true) AND n.attempt IS NULL AND n.run_id <> ALL (v_held);
     END IF;
     IF v_limited THEN

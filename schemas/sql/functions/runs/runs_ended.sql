@@ -5,6 +5,7 @@ DECLARE
     v_queued  boolean;
     v_holders uuid[];
     v_failed  uuid[];
+    v_bound   boolean;
 BEGIN
     WITH unwaited AS (DELETE FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)),
     freed AS (UPDATE @schema@.keyed_runs k
@@ -27,7 +28,12 @@ BEGIN
     SELECT c.* FROM unnest(p_run_ids) AS u(id), @schema@.child_cancellations(u.id, '') c
     RETURNING 1)
     SELECT EXISTS (SELECT FROM queued) OR EXISTS (SELECT FROM flowing), ARRAY(SELECT f.run_id FROM flowing f WHERE f.state IN ('admitted', 'charged')),
-           ARRAY(SELECT x.run_id FROM failed x) INTO v_queued, v_holders, v_failed;
+           ARRAY(SELECT x.run_id FROM failed x),
+           EXISTS (SELECT FROM @schema@.bound_runs b WHERE b.run_id = ANY (p_run_ids))
+    INTO v_queued, v_holders, v_failed, v_bound;
+    IF v_bound THEN
+        PERFORM @schema@.unbind_runs(p_run_ids);
+    END IF;
     IF v_holders <> '{}' THEN
         PERFORM @schema@.save_states(v_holders), @schema@.stop_keys(v_holders);
     END IF;

@@ -95,7 +95,9 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.queue_runs(p_run_ids uuid[], p_t timestamptz) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-    SELECT r.run_id, r.tenant_id, r.handler, r.priority, p_t FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id
+    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since, lane)
+    SELECT r.run_id, r.tenant_id, r.handler, r.priority, p_t,
+           @schema@.queue_lane(r.run_id, r.handler, r.status, r.lane)
+    FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id
     ON CONFLICT (run_id) DO NOTHING;
 END $$;

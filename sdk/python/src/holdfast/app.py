@@ -197,6 +197,9 @@ class App:
     once. They default to HOLDFAST_WORKER_SERVICE and HOLDFAST_WORKER_SLOTS. `only`, or else HOLDFAST_WORKER_ONLY,
     selects the tasks and tools that the process serves, as in "export,report_*" or "!export".
 
+    `build`, or else HOLDFAST_WORKER_BUILD, names this version of the code, and must change whenever the code does. By
+    default it is a digest of the source files.
+
     `defaults` is deprecated and has no effect.
     """
 
@@ -209,9 +212,11 @@ class App:
         service: str | None = None,
         slots: int | None = None,
         only: str | None = None,
+        build: str | None = None,
     ) -> None:
         _defaults.check(defaults)
         self.only = only
+        self.build = build
         self.service, self.slots = service, slots
         self.tasks: dict[str, Task[Any, Any]] = {}
         self.tools: dict[str, Tool[..., Any]] = {}

@@ -90,6 +90,8 @@ class TaskOptions(TypedDict, total=False):
     by the first invocation that sees it. Default: until_waited."""
     on_diverged: Literal["fail", "wait"]
     """kind = worker: what happens when no live build can replay a run or accept one of its calls. Default: wait."""
+    pinned: bool
+    """A run, and the function tools of its service, execute only on the build that began it."""
     rollback_on: Literal["never", "cancel", "failure", "cancel_or_failure"]
     """When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both.
     Default: never."""

@@ -32,12 +32,12 @@ function sources(entry: string): string[] {
 /** A digest of the task and tool functions, and of the source files of the package that contains the main script. */
 export function buildId(app: App<boolean>): string {
   const digest = (data: string | Buffer) => createHash("sha256").update(data).digest("hex");
-  const parts = [...app.tasks.values(), ...app.tools.values()].map((item) => digest(String(item.run)));
+  const parts = [...app.tasks, ...app.tools].map(([name, item]) => digest(`${name} ${String(item.run)}`));
   try {
     const built = inNext() && existsSync(NEXT_BUILD); // there, the main script is the framework's
     parts.push(...(built ? [NEXT_BUILD] : sources(inNext() ? "package.json" : (process.argv[1] ?? ""))).map((file) => digest(readFileSync(file))));
   } catch (error) {
-    console.warn("the build ID covers only task and tool functions; set worker.NAME.build:", String(error));
+    console.warn("the build ID covers only task and tool functions; set HOLDFAST_WORKER_BUILD:", String(error));
   }
   return digest(parts.sort().join("")).slice(0, 12);
 }

@@ -62,12 +62,17 @@ function identity(app: App<boolean>): object {
   return { service, only, slots, process: `${hostname()}:${process.pid}` };
 }
 
+function build(app: App<boolean>): object {
+  const name = app.build || process.env.HOLDFAST_WORKER_BUILD?.trim();
+  return name ? { build: name, build_named: true } : { build: buildId(app) };
+}
+
 export function hello(app: App<boolean>): object {
   const declare = (items: Map<string, Task | Tool>, common = {}) =>
     Object.fromEntries([...items.keys()].sort().map((name) => [name, { defaults: DEFAULTS, ...common, ...items.get(name)?.options }]));
   const tasks = declare(app.tasks, { signal_window: SIGNAL_WINDOW });
   const readings = Object.fromEntries(numericKeys.get(app)?.sort().map((name) => [name, { budget_key_type: "number" }]) ?? []);
-  return { protocol: PROTOCOL, build: buildId(app), ...identity(app), tasks, tools: declare(app.tools), readings };
+  return { protocol: PROTOCOL, ...build(app), ...identity(app), tasks, tools: declare(app.tools), readings };
 }
 
 /** The body of a message about the connection itself. */

@@ -30,6 +30,7 @@ HFI_OPTION(TEXT, schedule_expire, "schedule_expire_ms")
 HFI_OPTION(TEXT, schedule_jitter, "schedule_jitter_ms")
 HFI_OPTION(TEXT, retry, "retry_ms")
 HFI_OPTION(TEXT, retry_max, "retry_max_ms")
+HFI_OPTION(BOOL, pinned, "pinned")
 HFI_OPTION(TEXT, rollback_on, "rollback_on")
 HFI_OPTION(TEXT, tenants, "tenants")
 // END scripts/sdk-tables

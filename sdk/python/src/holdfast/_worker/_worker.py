@@ -20,8 +20,7 @@ from ..app import App, Task
 from ..context import Context, SyncContext
 from ..errors import Fail
 from ..hooks import around_task
-from . import _jobs, _logs, _sentry, _service_loop, _stack
-from ._build import build_id
+from . import _build, _jobs, _logs, _sentry, _service_loop, _stack
 
 PROTOCOL = 3
 _SIGNAL_WINDOW = 100  # how many signals of one name the pod shows at a time
@@ -95,7 +94,7 @@ def hello(app: App) -> Object:
         if tool._transactions and tool._transactions.max_attempts:
             tools[name]["max_attempts"] = tool._transactions.max_attempts
     readings = {name: found for name, tool in sorted(app.tools.items()) if (found := _readings.readings(tool))}
-    return {"protocol": PROTOCOL, "build": build_id(app), "tasks": tasks, "tools": tools, "readings": readings}
+    return {"protocol": PROTOCOL, **_build.of(app), "tasks": tasks, "tools": tools, "readings": readings}
 
 
 class Worker:

@@ -52,6 +52,12 @@ public final class App {
         return this;
     }
 
+    /** Names this version of the code. The default is {@code HOLDFAST_WORKER_BUILD}, or a digest of the class path. */
+    public App build(String id) {
+        registry.build = id;
+        return this;
+    }
+
     /** Sets how many runs a process executes at once: by default {@code HOLDFAST_WORKER_SLOTS}, or 100. */
     public App slots(int count) {
         registry.slots = count;

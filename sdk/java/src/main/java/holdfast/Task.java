@@ -291,6 +291,11 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("on_diverged", value);
     }
 
+    /** A run, and the function tools of its service, execute only on the build that began it. */
+    public Task<I, O> pinned() {
+        return with("pinned", true);
+    }
+
     /** The tenants that may start it, separated by commas. Empty or *: all. */
     public Task<I, O> tenants(String value) {
         return with("tenants", value);

@@ -5,13 +5,16 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.lang.reflect.Proxy;
 import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Comparator;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.stream.Stream;
@@ -34,11 +37,8 @@ final class BuildId {
         }
         try {
             // A manifest or another class loader may have added the code of the functions.
-            Stream.concat(
-                            registry.tasks.values().stream().map(Registry.TaskEntry::code),
-                            registry.tools.values().stream()
-                                    .map(entry ->
-                                            entry.function == null ? entry.transactional.function : entry.function))
+            Map<String, Object> functions = functions(registry);
+            functions.values().stream()
                     .map(function -> function.getClass().getProtectionDomain().getCodeSource())
                     .filter(source -> source != null
                             && source.getLocation() != null
@@ -46,14 +46,31 @@ final class BuildId {
                     .forEach(source ->
                             places.add(Path.of(URI.create(source.getLocation().toString()))));
             Set<String> digests = new TreeSet<>();
+            // The programs of one class path differ in the class that serves a name.
+            functions.forEach((name, function) -> digests.add(name + " " + sourceClass(function)));
             for (Path place : places) {
                 digests.addAll(digests(place));
             }
             return Json.sha256(String.join("\n", digests).getBytes(UTF_8)).substring(0, 12);
         } catch (IOException | UncheckedIOException | IllegalArgumentException e) {
-            Logs.warn("cannot derive a build ID from the class path; set worker.NAME.build", e);
+            Logs.warn("cannot derive a build ID from the class path; set HOLDFAST_WORKER_BUILD", e);
             return null;
         }
+    }
+
+    private static Map<String, Object> functions(Registry registry) {
+        Map<String, Object> functions = new HashMap<>();
+        registry.tasks.forEach((name, entry) -> functions.put("task " + name, entry.code()));
+        registry.tools.forEach((name, entry) ->
+                functions.put("tool " + name, entry.function == null ? entry.transactional.function : entry.function));
+        return functions;
+    }
+
+    /** The name of a lambda or a generated proxy differs between processes after its first "$". */
+    private static String sourceClass(Object function) {
+        return Proxy.isProxyClass(function.getClass())
+                ? ""
+                : function.getClass().getName().replaceFirst("[$/].*", "");
     }
 
     private static List<String> digests(Path place) throws IOException {

@@ -32,6 +32,7 @@ public final class Registry {
     public String service; // these two are null by default
     public String only; // these two are null by default
     public Integer slots;
+    public String build;
 
     /** A task and its function, which is one of the three kinds. */
     public record TaskEntry<I, O>(
@@ -138,7 +139,15 @@ public final class Registry {
     }
 
     ObjectNode hello() {
-        ObjectNode hello = Json.object("protocol", Transport.PROTOCOL, "build", BuildId.of(this));
+        ObjectNode hello = Json.object("protocol", Transport.PROTOCOL);
+        String named = build != null
+                ? build
+                : System.getenv().getOrDefault("HOLDFAST_WORKER_BUILD", "").strip();
+        if (named.isEmpty()) {
+            hello.setAll(Json.object("build", BuildId.of(this)));
+        } else {
+            hello.put("build", named).put("build_named", true);
+        }
         ObjectNode taskOptions = hello.putObject("tasks");
         ObjectNode toolOptions = hello.putObject("tools");
         tasks.forEach((name, entry) -> taskOptions.set(
