@@ -12,12 +12,21 @@ enum { HISTORY_BATCH = 100 };
 typedef bool history_visitor(void *opaque, const struct json_value *const *contexts, size_t n,
                              struct arena *arena);
 
+struct skipped_runs {
+    int64_t others; // of other handlers
+    int64_t pinned;
+};
+
 // Visits the open runs that the workers of a->cfg and, with `programs`, its plugins and exec
-// programs must be able to continue, and adds the number of other open runs to *others. With
-// {"failed": true} and optionally "ended_since" in `filter`, it visits the retries of failed runs
-// instead, as contexts with "retry_of". False: the visitor stopped, or a->failure is set.
+// programs must be able to continue, and adds the others to *skipped. Pinned runs are visited only
+// with {"pinned": true} in `filter`. With {"failed": true} and optionally "ended_since", it visits
+// the retries of failed runs instead, as contexts with "retry_of". False: the visitor stopped, or
+// a->failure is set.
 MUST_CHECK bool admin_histories(struct admin *a, const struct json_value *filter, bool programs,
-                                history_visitor *visit, void *opaque, int64_t *others);
+                                history_visitor *visit, void *opaque, struct skipped_runs *skipped);
+// The same for those of an array of run IDs that are open.
+MUST_CHECK bool admin_histories_of(struct admin *a, const struct json_value *ids,
+                                   history_visitor *visit, void *opaque);
 
 // The context that a retry gets after it has diverged at each of `actions` in turn; see "unguard"
 // in schemas/messages/journal.h. NULL if the last of them changes nothing, so that the run fails.

@@ -57,6 +57,7 @@ METRIC(COUNTER, TAKEOVERS, "holdfast_takeovers_total", "", "Runs taken over by t
 METRIC(GAUGE, WORKERS_BUSY, "holdfast_workers_busy", "", "Busy worker threads.")
 METRIC(GAUGE, QUEUE_LENGTH, "holdfast_queue_length", "queue", "Items in an internal queue of this pod.")
 METRIC(GAUGE, SERVICE_WORK, "holdfast_service_work", "service", "Runs, calls, undos, lookups and declared schedules that are due or in progress and need a worker of the service, on all pods.")
+METRIC(GAUGE, BUILD_OPEN_RUNS, "holdfast_build_open_runs", "service,build", "Open runs that need this build, because they are pinned to it or the other builds have released them. Counts up to 100,000 for each handler.")
 METRIC(GAUGE, WORKER_STUCK, "holdfast_worker_stuck", "", "Steps and calls of connected workers that did not stop, and wait for an operator to restart the process.")
 METRIC(COUNTER, WORKER_HANDSHAKES_FAILED, "holdfast_worker_handshakes_failed_total", "worker", "Connections to a worker address that failed in the TLS handshake or presented no valid token.")
 METRIC(GAUGE, WORKER_CERTIFICATE_EXPIRY, "holdfast_worker_certificate_expiry_timestamp_seconds", "worker", "Unix time at which cert_file expires.")

@@ -19,7 +19,8 @@
 #define OPTIONS_RUNS \
     {"handler", 0, "NAME", "only this handler"}, \
     {"tool", 0, "NAME", "only runs with a call of this tool that has not succeeded"}, \
-    {"build", 0, "ID", "only runs that this build executed last"}, \
+    {"build", 0, "ID", "only runs of which this build has executed a step or a call"}, \
+    {"pinned", 0, "ID", "only open runs that are pinned to this build"}, \
     {"tenant", 't', "NAME", "only this tenant (default: all tenants)"}, \
     {"task", 0, "TASK", "only this task"}, \
     {"key", 0, "KEY", "only runs with this value of key_by, or this concurrency key"}, \
@@ -437,6 +438,34 @@ const struct command command_table[] = {
      "Its runs and calls are kept, and wait for a service that declares them. Needs --reason.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast service release shop --reason 'shut down'", "free its names"})},
+    {"build list", "[SERVICE]", 0, 1, command_build_list, "compare the builds of each service",
+     "Shows each build's ramp, its share of the new runs, its failures and durations, and whether\n"
+     "it can be stopped. The figures are those of the latest 2,000 runs and calls of a service.",
+     OPTIONS({"since", 0, "TIME", "from TIME: RFC 3339, or an age such as 15m (default: 1h)"},
+             {"exact", 0, NULL, "examine every open run, even if there are more than 5,000"}),
+     EXAMPLES_AND_JSON({"holdfast build list agents --since 15m", "see how a canary is doing"})},
+    {"build ramp", "SERVICE BUILD", 2, 2, command_build_ramp,
+     "give a build a share of the new tasks (operator)",
+     "The build need not have started. At 0%, it gets only the runs that need it.",
+     OPTIONS({"percent", 0, "N", "the share, from 0 to 100"}, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast build ramp agents v42 --percent 5", "start a canary"},
+                       {"holdfast build ramp agents v42 --percent 0", "go back"})},
+    {"build promote", "SERVICE BUILD", 2, 2, command_build_promote,
+     "give a build all the work that can move to it (operator)",
+     "Ends its ramp, and sets the service's other builds to 0%. A later build shares the work with\n"
+     "it, as in any deploy.",
+     OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast build promote agents v42", "finish a rollout"})},
+    {"build move", "SERVICE BUILD [APP]", 2, 3, command_build_move,
+     "pin runs to another build that can replay them (operator)",
+     "Needs a filter, and the code of BUILD: APP, or the configured workers and handlers, as for\n"
+     "holdfast replay. A run that diverges or is executing stays, and the exit code is then 1.",
+     OPTIONS(OPTIONS_RUNS, {"run", 0, "RUN", "only this run; may be repeated"},
+             {"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
+             {"no-replay", 0, NULL, "move without the check, as for a handler without flow.h"},
+             {"dry-run", 0, NULL, "check the runs, but move none"}, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast build move agents v43 app.py --pinned v42",
+                        "give the runs of a bad build its fix"})},
     {"tool list", "", 0, 0, command_tool_list, "list tools with their open calls and budgets",
      "For each budget, shows the tenant or key that has used most, and the build that declares it.\n"
      "--json prints a tool per line.",
@@ -651,6 +680,7 @@ const struct command command_table[] = {
              {"status", 0, "STATUS", "succeeded, failed, unknown, dispatching or cancelled"},
              {"tenant", 't', "NAME", "only this tenant (default: all tenants)"},
              {"task", 0, "TASK", "only this task and its child tasks"},
+             {"build", 0, "ID", "only calls that this build has planned or executed"},
              {"label", 'l', "KEY[=VALUE]", "only tasks with this label; may be repeated"},
              {"since", 0, "TIME", "first attempted at or after TIME: RFC 3339, or an age such as 7d"},
              {"until", 0, "TIME", "first attempted before TIME"},
@@ -853,6 +883,7 @@ const struct command command_table[] = {
              {"service", 0, "NAME", "start and check only this service or [worker.NAME]"},
              {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"},
              {"from", 0, "DIR", "check the histories in DIR instead, without a database"},
+             {"pinned", 0, NULL, "also check the runs that are pinned to their build"},
              {"failed", 0, NULL, "check what a retry of each failed run would replay instead"},
              {"ended-since", 0, "TIME", "with --failed, only runs that ended at or after TIME"}),
      EXAMPLES_AND_JSON({"holdfast replay app.py -c holdfast.conf", "before a deploy"},

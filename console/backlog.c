@@ -140,6 +140,7 @@ static const enum metric_id gauges[] = {
     METRIC_HANDLER_KEY_BACKLOG,
     METRIC_KEYS_STOPPED,
     METRIC_SERVICE_WORK,
+    METRIC_BUILD_OPEN_RUNS,
     METRIC_FAILING,
     METRIC_FAILING_OLDEST,
     METRIC_SCHEDULE_FAILING,
@@ -261,6 +262,11 @@ static void set_gauges(const struct answer *answer)
     }
     for (struct json_iter it = json_iter(json_get(answer->health, "service_work")); json_next(&it);)
         metric_set(METRIC_SERVICE_WORK, LABELS(arena_dup_text(arena, it.key)), json_number(it.value));
+    for (struct json_iter it = json_iter(json_get(answer->health, "build_runs")); json_next(&it);)
+        metric_set(METRIC_BUILD_OPEN_RUNS,
+                   LABELS(json_text(json_get(it.value, "service")).p,
+                          json_text(json_get(it.value, "build")).p),
+                   json_number(json_get(it.value, "runs")));
     set_failing(json_get(answer->health, "failing"));
     set_overdue(json_get(answer->health, "overdue_schedules"));
     for (size_t i = 0; i < answer->problem_count; i++)

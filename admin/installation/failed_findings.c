@@ -37,7 +37,7 @@ const struct json_value *findings_failing_build(const struct findings *all,
         if (json_bool(json_get(it.value, "of_worker"))) {
             // Several builds can serve at once, so the time alone does not tell.
             const struct json_value *query =
-                value_with(all->arena, nullptr, "build", json_get(it.value, "build"));
+                value_with(all->arena, nullptr, "last_build", json_get(it.value, "build"));
             if (later_by <= 0 &&
                 find_run(all, value_text(failure->example, "run_id"), query) != nullptr)
                 return shown_deploy(all, it.value);

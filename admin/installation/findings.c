@@ -320,6 +320,7 @@ const struct json_value *status_with_findings(struct admin *a, const struct json
     check_workers(&all);
     check_served(&all);
     check_holds(&all);
+    findings_of_builds(&all);
     findings_of_work(&all);
     findings_of_queues(&all);
     findings_of_effects(&all);

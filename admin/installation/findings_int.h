@@ -91,6 +91,8 @@ void findings_of_missed_times(struct findings *all);
 void findings_of_pod_problems(struct findings *all);
 // Adds the records that the pods do not read from Kafka.
 void findings_of_intake(struct findings *all);
+// Adds the pinned runs that cannot continue, and the ramps whose build has no worker.
+void findings_of_builds(struct findings *all);
 // Adds the runs and calls that fail or are in a long step.
 void findings_of_work(struct findings *all);
 // Adds the runs that have failed. `failures` is the reply of admin_failure_groups(), or NULL.

@@ -100,6 +100,22 @@ static bool visit_batch(const struct reader *r, struct json_iter *ids, size_t *l
     return n == 0 || r->visit(r->opaque, contexts, n, arena);
 }
 
+static bool visit_all(const struct reader *r, const struct json_value *runs)
+{
+    struct json_iter ids = json_iter(runs);
+    for (size_t left = json_count(runs); left > 0;)
+        if (!visit_batch(r, &ids, &left))
+            return false;
+    return true;
+}
+
+bool admin_histories_of(struct admin *a, const struct json_value *ids, history_visitor *visit,
+                        void *opaque)
+{
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    return visit_all(&(struct reader){a, seal, visit, opaque, false}, ids);
+}
+
 static struct span page_query(const struct config *cfg, const struct json_value *filter,
                               bool programs, struct span after, struct arena *arena)
 {
@@ -117,7 +133,7 @@ static struct span page_query(const struct config *cfg, const struct json_value 
 }
 
 bool admin_histories(struct admin *a, const struct json_value *filter, bool programs,
-                     history_visitor *visit, void *opaque, int64_t *others)
+                     history_visitor *visit, void *opaque, struct skipped_runs *skipped)
 {
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
     const struct reader r = {a, seal, visit, opaque, json_bool(json_get(filter, "failed"))};
@@ -131,11 +147,10 @@ bool admin_histories(struct admin *a, const struct json_value *filter, bool prog
         const struct json_value *page = parse(a, row->document.text, arena);
         if (page == NULL)
             return false;
-        *others += (int64_t)json_number(json_get(page, "others"));
-        struct json_iter ids = json_iter(json_get(page, "runs"));
-        for (size_t left = json_count(json_get(page, "runs")); left > 0;)
-            if (!visit_batch(&r, &ids, &left))
-                return false;
+        skipped->others += (int64_t)json_number(json_get(page, "others"));
+        skipped->pinned += (int64_t)json_number(json_get(page, "pinned"));
+        if (!visit_all(&r, json_get(page, "runs")))
+            return false;
         after = value_utf8(a->arena, value_text(page, "next"));
     } while (!span_is_null(after));
     return true;

@@ -90,7 +90,7 @@ const struct json_value *filter_read(const struct invocation *inv, struct admin 
         {"group", "group", false},   {"tool", "tool", false},
         {"build", "build", false},   {"label", "label", true},
         {"run", "run", true},        {"key", "key", false},
-        {"parent", "parent", false},
+        {"parent", "parent", false}, {"pinned", "pinned", false},
     };
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *node = json_new_object(b);

@@ -2,6 +2,7 @@
 #include "console/api/api_int.h"
 
 #include "admin/approval.h"
+#include "admin/builds.h"
 #include "admin/entities.h"
 #include "admin/ledger.h"
 #include "admin/limits.h"
@@ -304,6 +305,12 @@ static struct admin_reply change_override(struct api_call *c)
                                            : admin_remove_override(c->admin, c->body);
 }
 
+static struct admin_reply change_build(struct api_call *c)
+{
+    return operation_starts_with(c, "ramp") ? admin_ramp_build(c->admin, c->body)
+                                            : admin_promote_build(c->admin, c->body);
+}
+
 static struct admin_reply close_compensation(struct api_call *c)
 {
     return admin_op_decide(c->admin, &op_close_undo, decision(c),
@@ -490,6 +497,9 @@ static const struct route {
     {"listOverrides", .query = admin_overrides},
     {"setOverride", .run = change_override, .audits_itself = true},
     {"removeOverride", .run = change_override, .audits_itself = true},
+    {"listBuilds", .query = admin_builds},
+    {"rampBuild", .run = change_build, .audits_itself = true},
+    {"promoteBuild", .run = change_build, .audits_itself = true},
     {"listSignals", .query = admin_signals},
     {"replaySignals", .run = move_signals},
     {"setAsideSignals", .run = move_signals},

@@ -1,5 +1,6 @@
 import { approvalsPage } from "./pages/approvals.js";
 import { auditPage } from "./pages/audit.js";
+import { buildsPage } from "./pages/builds.js";
 import { deadLetterPage, deadLettersPage } from "./pages/dead-letters.js";
 import { entitiesPage } from "./pages/entities.js";
 import { failuresPage } from "./pages/failures.js";
@@ -77,6 +78,7 @@ export const SECTIONS = [
   { path: "queues", name: "Queues", icon: "M3 5h14M3 10h9M3 15h4", index: queuesPage, refreshMs: 10000, byTenant: true },
   { path: "entities", name: "Entities", icon: "M10 2l7 4v8l-7 4-7-4V6zM3 6l7 4 7-4M10 10v8", index: entitiesPage, byTenant: true },
   { path: "schedules", name: "Schedules", icon: "M3 5h14v12H3zM3 9h14M7 3v3M13 3v3", index: schedulesPage, byTenant: true },
+  { path: "builds", name: "Builds", icon: "M10 2l8 4-8 4-8-4zM2 10l8 4 8-4M2 14l8 4 8-4", index: buildsPage, refreshMs: 15000 },
   { path: "gate", name: "Failover gate", icon: "M4 3v14M16 3v14M4 6h12L4 14h12", index: gatePage },
   { path: "audit", name: "Audit log", icon: "M4 3h12v14H4zM7 7h6M7 10h6M7 13h3", index: auditPage },
 ];

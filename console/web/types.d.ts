@@ -220,6 +220,7 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   }[];
   refusals: { verb: string; reason: string; epoch: number; owner: string | null; count: number; first_at: string }[];
   build: string | null;
+  pinned_to: string | null;
   refused_by: string[] | null;
   steps: Step[];
   steps_truncated?: boolean;
@@ -297,6 +298,7 @@ interface Operation extends CallState, Record<
   attempts: number;
   may_have_been_sent: boolean;
   adopted_from?: string | null;
+  build?: string | null;
   compensates?: string | null;
   short_request?: string;
   settled_at?: string | null;

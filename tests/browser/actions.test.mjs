@@ -159,6 +159,22 @@ describe("actions", () => {
     await stack.api("/handlers/orders/resume", { reason: "test" });
   });
 
+  it("ramps a build that has not started, and goes back", async () => {
+    await open("/builds?service=travel", "Builds");
+    await press("Ramp a new build");
+    await dialogField("Build").fill("v42");
+    await confirm();
+    await see("5%", 'tr:has-text("v42")');
+    await inspect(page, "builds");
+    await press("Ramp", 'tr:has-text("v42")');
+    await dialogField("Percent").fill("0");
+    await confirm();
+    await rows(1);
+    await press("Promote");
+    await confirm();
+    assert.deepEqual((await items("/builds?service=travel")).map(({ percent, set_by }) => [percent, Boolean(set_by)]), [[null, true]]);
+  });
+
   it("groups failures by their status code, and retries one group", async () => {
     for (const [n, status] of [503, 503, 422].entries()) {
       await stack.submit(`parcel-${n}`, { error: `the carrier returned ${status} for parcel ${n}` });

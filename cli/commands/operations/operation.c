@@ -52,6 +52,7 @@ static void print_story(const struct admin_reply *r)
         {"run_id", "run"},
         {"run_status", "run status"},
         {"revision", "revision"},
+        {"build", "build"},
         {"attempts", "attempts"},
         {"attempts_not_sent", "attempts not sent"},
         {"queries", "status queries"},

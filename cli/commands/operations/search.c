@@ -45,6 +45,8 @@ static void print_call([[maybe_unused]] const struct invocation *inv, const stru
                   undo_status_text(call));
     if (*field_text(call, "compensates") != '\0')
         text_addf(&t, "    %-8s %s\n", "undoes", field_text(call, "compensates"));
+    if (*field_text(call, "build") != '\0')
+        text_addf(&t, "    %-8s %s\n", "build", field_line(call, "build", arena));
     text_addf(&t, "    %-8s %s\n", "id", field_text(call, "operation_id"));
     print_safely(stdout, text_span(&t).p);
 }

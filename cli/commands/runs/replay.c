@@ -1,5 +1,7 @@
 // holdfast replay: checks new code against the open runs, the retries of failed ones, or exported
 // histories.
+#include "cli/commands/runs/replay.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -19,6 +21,7 @@
 #include "pool/handlers/flow_check.h"
 #include "schemas/messages/intent.h"
 #include "worker/check.h"
+#include "worker/registry.h"
 
 enum { MAX_GROUPS = 1000, MAX_UNGUARDED = 100 };
 
@@ -26,6 +29,13 @@ enum { MAX_GROUPS = 1000, MAX_UNGUARDED = 100 };
 struct group {
     const char *handler, *step, *detail, *tenant_id, *task_id, *run_id;
     int64_t runs;
+};
+
+struct verdicts {
+    const struct json_value *const *contexts;
+    const char **problems;
+    size_t n;
+    struct arena *arena;
 };
 
 struct replay {
@@ -38,9 +48,13 @@ struct replay {
     const struct json_value *filter; // NULL unless --failed
     struct replay_selection selection;
     const char *first_worker; // of those that are not skipped
+    bool with_pinned;
+    struct verdicts *verdicts; // NULL outside replay_check()
+    const char **builds;       // for each configured handler; NULL until it is needed
+    struct skipped_runs skipped;
     struct group *groups;
     size_t group_n;
-    int64_t checked, diverged, others, states, bad_states, progress_us;
+    int64_t checked, diverged, states, bad_states, progress_us;
     bool *warned; // for each configured tool
 };
 
@@ -54,9 +68,17 @@ static const char *run_of(const struct json_value *context)
     return field_text(context, json_get(context, "retry_of") != NULL ? "retry_of" : "run_id");
 }
 
+static void add_problem(struct verdicts *v, const struct json_value *context, const char *problem)
+{
+    for (size_t i = 0; v != NULL && i < v->n; i++)
+        if (v->contexts[i] == context)
+            v->problems[i] = arena_dup_text(v->arena, span_of(problem));
+}
+
 static void add_divergence(struct replay *r, const struct json_value *context,
                            const struct json_value *failure)
 {
+    add_problem(r->verdicts, context, field_text(failure, "detail"));
     ++*(json_get(context, "state_only") != NULL ? &r->bad_states : &r->diverged);
     for (struct group *g = r->groups; g < r->groups + r->group_n; g++)
         if (strcmp(g->step, field_text(failure, "step")) == 0 &&
@@ -204,6 +226,14 @@ static const struct config_handler *handler_of(const struct replay *r,
     return config_handler(r->admin->cfg, field_text(context, "handler"));
 }
 
+static struct flow_checker *checker_of(struct replay *r, const struct config_handler *h)
+{
+    struct flow_checker **checker = &r->checkers[h - r->admin->cfg->handlers];
+    if (*checker == NULL)
+        *checker = flow_checker_new(h, r->admin->arena);
+    return *checker;
+}
+
 // Checks those of the contexts that belong to one plugin or program.
 static bool check_program(struct replay *r, const struct config_handler *h,
                           const struct json_value *const *contexts, size_t n, struct arena *arena)
@@ -215,10 +245,7 @@ static bool check_program(struct replay *r, const struct config_handler *h,
             checks[count++] = (struct flow_check){.context = contexts[i]};
     if (count == 0)
         return true;
-    struct flow_checker **checker = &r->checkers[h - r->admin->cfg->handlers];
-    if (*checker == NULL)
-        *checker = flow_checker_new(h, r->admin->arena);
-    const char *problem = flow_check(*checker, checks, count, arena);
+    const char *problem = flow_check(checker_of(r, h), checks, count, arena);
     if (problem != NULL) {
         say_error("correct the handler, and run this command where its files are",
                   "handler %s could not check its runs: %s", h->name, problem);
@@ -267,7 +294,9 @@ static bool check_batch(void *opaque, const struct json_value *const *contexts, 
         if (!selection_includes(&r->selection, cfg, field_text(contexts[i], "handler")) ||
             (of_program ? !checks_programs(r) || !flow_check_applies(contexts[i], arena)
                         : r->workers == NULL)) {
-            r->others++;
+            r->skipped.others++;
+            if (field_integer(contexts[i], "revision") > 1) // before that, it has no history
+                add_problem(r->verdicts, contexts[i], "it does not use flow.h; add --no-replay");
             continue;
         }
         if (r->folder != NULL && json_get(contexts[i], "state_only") == NULL &&
@@ -280,12 +309,51 @@ static bool check_batch(void *opaque, const struct json_value *const *contexts, 
     for (size_t i = 0; program_n > 0 && i < cfg->n_handlers; i++)
         if (!check_program(r, &cfg->handlers[i], of_programs, program_n, arena))
             return false;
-    if (clock_mono_us() >= r->progress_us) {
+    if (r->verdicts == NULL && clock_mono_us() >= r->progress_us) {
         r->progress_us = clock_deadline_us(CLOCK_SECOND);
         (void)fprintf(stderr, "checked %lld, divergent %lld\n", (long long)r->checked + r->states,
                       (long long)r->diverged + r->bad_states);
     }
     return true;
+}
+
+bool replay_check(struct replay *r, const struct json_value *const *contexts, size_t n,
+                  const char **ret_problems, struct arena *arena)
+{
+    struct verdicts verdicts = {contexts, ret_problems, n, arena};
+    for (size_t i = 0; i < n; i++)
+        ret_problems[i] = NULL;
+    r->verdicts = &verdicts;
+    bool checked = check_batch(r, contexts, n, arena);
+    r->verdicts = NULL;
+    return checked;
+}
+
+static const char *find_build(struct replay *r, const struct config_handler *h)
+{
+    if (h->kind != HANDLER_WORKER && (!checks_programs(r) || !is_program(h)))
+        return NULL;
+    if (h->worker[0] == '\0')
+        return h->kind == HANDLER_PLUGIN && h->build[0] == '\0'
+                   ? flow_checker_digest(checker_of(r, h))
+                   : h->build;
+    const struct worker_build *build = workers_build_of(r->workers, h->worker);
+    if (build == NULL)
+        return NULL;
+    char *id = arena_alloc(r->admin->arena, WORKER_BUILD_SIZE);
+    worker_build_id(build, id);
+    return id;
+}
+
+const char *replay_build_of(struct replay *r, const char *handler)
+{
+    const struct config_handler *h = config_handler(r->admin->cfg, handler);
+    if (h == NULL || config_handler_undeclared(h))
+        return NULL;
+    const char **build = &r->builds[h - r->admin->cfg->handlers];
+    if (*build == NULL)
+        *build = find_build(r, h);
+    return *build;
 }
 
 static void print_json(const struct replay *r)
@@ -306,7 +374,8 @@ static void print_json(const struct replay *r)
     }
     json_put_integer(b, report, "checked", r->checked);
     json_put_integer(b, report, "diverged", r->diverged);
-    json_put_integer(b, report, "other_runs", r->others);
+    json_put_integer(b, report, "other_runs", r->skipped.others);
+    json_put_integer(b, report, "pinned_runs", r->skipped.pinned);
     json_put_integer(b, report, "states", r->states);
     json_put_integer(b, report, "incompatible_states", r->bad_states);
     json_put_node(b, report, "groups", groups);
@@ -332,14 +401,17 @@ static void print_text(const struct replay *r)
     if (r->states > 0)
         printf("Entity states checked: %lld. Incompatible: %lld.\n", (long long)r->states,
                (long long)r->bad_states);
-    if (r->others > 0)
-        printf("%s runs of other handlers, not checked: %lld.\n", kind, (long long)r->others);
+    if (r->skipped.others > 0)
+        printf("%s runs of other handlers, not checked: %lld.\n", kind,
+               (long long)r->skipped.others);
+    if (r->skipped.pinned > 0)
+        printf("Pinned runs, not checked without --pinned: %lld.\n", (long long)r->skipped.pinned);
 }
 
-static const char *app_worker(const struct invocation *inv)
+static const char *app_worker(const struct invocation *inv, const char *path)
 {
     const char *worker = invocation_value(inv, "worker");
-    return invocation_count(inv) == 0 ? NULL : worker != NULL ? worker : "app";
+    return path == NULL ? NULL : worker != NULL ? worker : "app";
 }
 
 // Starts the application in place of a worker that connects. The configuration is still validated
@@ -364,10 +436,10 @@ static bool stand_in(struct config *cfg, const char *name, const struct app *app
 }
 
 // With APP, the worker's command and environment are those that `holdfast up` would use.
-static struct config *load_config(const struct invocation *inv, struct arena *arena)
+static struct config *load_config(const struct invocation *inv, const char *path,
+                                  struct arena *arena)
 {
-    const char *path = invocation_argument(inv, 0);
-    const char *worker = app_worker(inv);
+    const char *worker = app_worker(inv, path);
     unsigned needs =
         invocation_value(inv, "from") != NULL ? SESSION_WANTS_SERVERS : CONFIG_NEEDS_POSTGRES;
     if (path == NULL)
@@ -406,7 +478,9 @@ static bool check_database(struct replay *r)
     const struct json_value *filter = r->filter;
     if (r->selection.handler != NULL)
         filter = value_with_text(r->admin->arena, filter, "handler", span_of(r->selection.handler));
-    return admin_histories(r->admin, filter, checks_programs(r), check_batch, r, &r->others) &&
+    if (r->with_pinned)
+        filter = value_with_true(r->admin->arena, filter, "pinned");
+    return admin_histories(r->admin, filter, checks_programs(r), check_batch, r, &r->skipped) &&
            (r->filter != NULL || check_states(r));
 }
 
@@ -444,10 +518,53 @@ static void stop_workers(void *workers)
     workers_stop(workers, 0);
 }
 
+struct replay *replay_open(const struct invocation *inv, struct admin *a, const char *path)
+{
+    if (path == NULL && invocation_value(inv, "worker") != NULL) {
+        (void)say_usage(inv, "--worker needs APP");
+        return NULL;
+    }
+    struct config *cfg = load_config(inv, path, a->arena);
+    if (cfg == NULL)
+        return NULL;
+    arena_defer(a->arena, free_config, cfg);
+    if (cfg->n_workers == 0 && !has_programs(cfg)) {
+        (void)say_usage(inv, "name an application, or configure a worker, a plugin or an exec "
+                             "handler");
+        return NULL;
+    }
+    struct replay *r = arena_alloc(a->arena, sizeof(*r));
+    *r = (struct replay){
+        .admin = a,
+        .app = app_worker(inv, path),
+        .selection = {invocation_value(inv, "handler"), invocation_value(inv, "service"),
+                      app_worker(inv, path)},
+        .groups = arena_array(a->arena, MAX_GROUPS, sizeof(*r->groups)),
+    };
+    (void)signal(SIGPIPE, SIG_IGN); // of a program that has ended
+    a->cfg = cfg;
+    if (selection_skip_workers(&r->selection, cfg, a->arena) > 0) {
+        for (size_t i = cfg->n_workers; i-- > 0;)
+            if (!cfg->workers[i].skipped)
+                r->first_worker = cfg->workers[i].name;
+        r->workers = session_workers(cfg, r->app == NULL);
+        if (r->workers == NULL)
+            return NULL;
+        arena_defer(a->arena, stop_workers, r->workers);
+        a->cfg = workers_config(r->workers);
+    }
+    const char *problem = selection_problem(&r->selection, a->cfg, r->workers, a->arena);
+    if (problem != NULL) {
+        (void)say_usage(inv, "%s", problem);
+        return NULL;
+    }
+    r->checkers = arena_array(a->arena, a->cfg->n_handlers + 1, sizeof(struct flow_checker *));
+    r->builds = arena_array(a->arena, a->cfg->n_handlers + 1, sizeof(const char *));
+    return r;
+}
+
 int command_replay(struct invocation *inv)
 {
-    if (invocation_count(inv) == 0 && invocation_value(inv, "worker") != NULL)
-        return say_usage(inv, "--worker needs APP");
     const char *since = invocation_value(inv, "ended-since");
     if (since != NULL && !invocation_flag(inv, "failed"))
         return say_usage(inv, "--ended-since needs --failed");
@@ -460,38 +577,12 @@ int command_replay(struct invocation *inv)
         a.arena, value_with_true(a.arena, NULL, "failed"), "ended_since", span_of(since));
     if (!admin_resolve_times(&a, &filter))
         return session_finish(inv, a.failure, NULL);
-    struct config *cfg = load_config(inv, a.arena);
-    if (cfg == NULL)
+    struct replay *r = replay_open(inv, &a, invocation_argument(inv, 0));
+    if (r == NULL)
         return EXIT_CANNOT_RUN;
-    arena_defer(a.arena, free_config, cfg);
-    if (cfg->n_workers == 0 && !has_programs(cfg))
-        return say_usage(inv, "name an application, or configure a worker, a plugin or an exec "
-                              "handler");
-    struct replay r = {
-        .admin = &a,
-        .app = app_worker(inv),
-        .folder = invocation_value(inv, "export"),
-        .source = source,
-        .filter = invocation_flag(inv, "failed") ? filter : NULL,
-        .selection = {invocation_value(inv, "handler"), invocation_value(inv, "service"),
-                      app_worker(inv)},
-        .groups = arena_array(a.arena, MAX_GROUPS, sizeof(*r.groups)),
-    };
-    (void)signal(SIGPIPE, SIG_IGN); // of a program that has ended
-    a.cfg = cfg;
-    if (selection_skip_workers(&r.selection, cfg, a.arena) > 0) {
-        for (size_t i = cfg->n_workers; i-- > 0;)
-            if (!cfg->workers[i].skipped)
-                r.first_worker = cfg->workers[i].name;
-        r.workers = session_workers(cfg, r.app == NULL);
-        if (r.workers == NULL)
-            return EXIT_CANNOT_RUN;
-        arena_defer(a.arena, stop_workers, r.workers);
-        a.cfg = workers_config(r.workers);
-    }
-    const char *problem = selection_problem(&r.selection, a.cfg, r.workers, a.arena);
-    if (problem != NULL)
-        return say_usage(inv, "%s", problem);
-    r.checkers = arena_array(a.arena, a.cfg->n_handlers + 1, sizeof(struct flow_checker *));
-    return check_runs(inv, &r);
+    r->folder = invocation_value(inv, "export");
+    r->source = source;
+    r->filter = invocation_flag(inv, "failed") ? filter : NULL;
+    r->with_pinned = invocation_flag(inv, "pinned");
+    return check_runs(inv, r);
 }

@@ -253,6 +253,8 @@ static void add_run(struct text *t, const struct json_value *run, struct span no
     text_add_char(t, '\n');
     if (has(run, "build"))
         text_addf(t, "  %-10s %s\n", "build", text_of(run, "build").p);
+    if (has(run, "pinned_to"))
+        text_addf(t, "  %-10s %s\n", "pinned to", text_of(run, "pinned_to").p);
     add_json(t, "refused by", json_get(run, "refused_by"), arena);
     if (has(run, "prev_run_id"))
         text_addf(t, "  %-10s %.*s%s\n", "retry of", SPAN_ARG(text_of(run, "prev_run_id")),

@@ -58,6 +58,7 @@ export async function ledgerPage(route) {
     textFilter(route, "Label", "label", { maxlength: 400, placeholder: "customer=c-17" }),
     textFilter(route, "Task", "task", { maxlength: 200, placeholder: "Any task" }),
     textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
+    textFilter(route, "Build", "build", { maxlength: 200, placeholder: "Any build" }),
     selectFilter(route, "Status", "status", STATUSES),
     textFilter(route, "From", "since", { maxlength: 40, placeholder: "2030-01-31 08:00" }),
     textFilter(route, "Before", "until", { maxlength: 40, placeholder: "2030-01-31 17:00" }),

@@ -232,6 +232,7 @@ export async function operationPage(route) {
         Approval: operation.approval,
         ...(!isUndo(operation) && {
           Capability: operation.capability,
+          Build: operation.build,
           Attempts: operation.attempts,
           "First sent": time(operation.first_sent_at, dateTime),
         }),

@@ -112,6 +112,7 @@ function summary(task, run) {
     "Failed attempts": run.failures > 0 && `${run.failures}${run.max_attempts === 2 ** 31 - 1 ? ", without a limit" : ` of ${run.max_attempts}`}`,
     "Failing since": run.failing && time(run.failing.since, dateTime),
     Build: run.build && code(run.build),
+    "Pinned to": run.pinned_to && code(run.pinned_to),
     "Given back by": run.refused_by?.join(", "),
     Deadline: time(run.deadline),
     Parent: run.parent && taskLink({ ...run.parent, tenant_id: task.tenant_id }),

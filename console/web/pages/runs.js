@@ -59,6 +59,7 @@ const rareFields = (route) => [
   selectFilter(route, "Created", "since", Object.entries(AGES)),
   textFilter(route, "Created before", "until", { maxlength: 40 }),
   textFilter(route, "Build", "build", { maxlength: 200, placeholder: "Any build" }),
+  textFilter(route, "Pinned to", "pinned", { maxlength: 200, placeholder: "Any build" }),
   selectFilter(route, "Ended", "ended_since", Object.entries(AGES)),
   selectFilter(route, "Rolled back", "rolled_back", [
     ["", "Show"],
