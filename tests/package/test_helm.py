@@ -214,6 +214,21 @@ def test_each_pool_selects_its_tasks_and_scales_by_itself():
         assert f'exported_service="{name}"' in trigger["metadata"]["query"]
 
 
+def test_a_canary_is_a_second_deployment_of_the_service():
+    values = yaml.safe_load(re.search(r"```yaml\n(workers:.*?)```", (CHART / "README.md").read_text(), re.S)[1])
+    values["workers"]["services"]["agents-v41"] |= {"retired": True, "replicas": 0, "maxReplicas": 2}
+    objects = render(EVERYTHING | values)
+    for build in ("v41", "v42"):
+        deployment = objects["Deployment", f"shop-holdfast-worker-agents-{build}"]
+        [container] = deployment["spec"]["template"]["spec"]["containers"]
+        assert {"name": "HOLDFAST_WORKER_SERVICE", "value": "agents"} in container["env"]
+        assert {"name": "HOLDFAST_WORKER_BUILD", "value": build} in container["env"]
+    [trigger] = objects["ScaledObject", "shop-holdfast-worker-agents-v41"]["spec"]["triggers"]
+    assert re.match(
+        r'max\(holdfast_build_open_runs{.*exported_service="agents",build="v41"}\)', trigger["metadata"]["query"]
+    )
+
+
 def test_remote_workers_get_an_address_and_scale_from_zero(tmp_path):
     manual = (ROOT / "docs/operations/deployment.md").read_text()
     objects = render(EVERYTHING | yaml.safe_load(re.search(r"```yaml\n(workers:.*?)```", manual, re.S)[1]))

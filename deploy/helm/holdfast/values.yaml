@@ -25,6 +25,9 @@ workers:
   #    only: "export*,report"   # serve only these tasks and tools; "!" excludes
   #    replicas: 2              # with maxReplicas, the minimum, which may be 0; null for your own autoscaler
   #    maxReplicas: 20          # needs KEDA, monitoring.enabled and keda.prometheusAddress
+  #    service: billing         # by default the entry's name; a canary is a second entry of the same service
+  #    build: v1                # the name of this version for holdfast build ramp; by default a digest of the code
+  #    retired: false           # true: scale on the open runs that need this build; needs build and maxReplicas
   #    nodeSelector: {pool: a}  # or any other pod setting; see below
 
 # Required. Kafka brokers, as a list of host:port or one string with commas.

@@ -19,6 +19,8 @@ spec:
 {{- $labels := include "holdfast.selector" $pod }}
 {{- $settings := include "holdfast.settings" $pod | fromJson }}
 {{- $deployment := printf "%s-worker-%s" $name $service }}
+{{- $declared := $own.service | default $service }}
+{{- if and $own.retired (not (and $own.build $own.maxReplicas)) }}{{ fail "retired of a worker needs build and maxReplicas" }}{{ end }}
 {{- $slots := $own.slots | default 100 | int }}
 {{- $replicas := hasKey $own "replicas" | ternary $own.replicas 1 }}
 {{- $container := mergeOverwrite (dict "name" "app" "securityContext" $settings.securityContext) (deepCopy $own.container) }}
@@ -41,7 +43,10 @@ spec:
           env:
             - {name: HOLDFAST_WORKER_SOCKET, value: "{{ ternary "tcp" "tls" (empty $workers.tlsSecretName) }}://{{ $name }}-workers:7400"}
             - {name: HOLDFAST_WORKER_TOKEN, valueFrom: {secretKeyRef: {name: {{ quote $.Values.secret.name }}, key: worker.token}}}
-            - {name: HOLDFAST_WORKER_SERVICE, value: {{ quote $service }}}
+            - {name: HOLDFAST_WORKER_SERVICE, value: {{ quote $declared }}}
+            {{- with $own.build }}
+            - {name: HOLDFAST_WORKER_BUILD, value: {{ quote . }}}
+            {{- end }}
             - {name: HOLDFAST_WORKER_SLOTS, value: "{{ $slots }}"}
             {{- with $own.only }}
             - {name: HOLDFAST_WORKER_ONLY, value: {{ quote . }}}
@@ -57,7 +62,11 @@ spec:
 {{- if not $.Values.monitoring.enabled }}{{ fail "maxReplicas of a worker needs monitoring.enabled" }}{{ end }}
 {{- if gt (int $replicas) (int $own.maxReplicas) }}{{ fail "replicas of a worker exceeds its maxReplicas" }}{{ end }}
 {{- /* Prometheus renames the gauge's label, because the target has its own `service`. Without a result, KEDA keeps the count. */}}
-{{- $query := printf "max(holdfast_service_work{%s,exported_service=%q})" (include "holdfast.series" $) $service }}
+{{- $query := printf "max(holdfast_service_work{%s,exported_service=%q})" (include "holdfast.series" $) $declared }}
+{{- if $own.retired }}
+{{- /* The pods stop reporting a build a day after nothing needs it. */}}
+{{- $query = printf "max(holdfast_build_open_runs{%s,exported_service=%q,build=%q}) or 0 * %s" (include "holdfast.series" $) $declared $own.build $query }}
+{{- end }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
