@@ -119,6 +119,9 @@ PROBLEM("relay.result_unreadable", warning, ONGOING_SLOWLY, "topic",
 PROBLEM("relay.transaction_hangs", error, TEN_MINUTES, "topic",
         "A hanging Kafka transaction keeps consumers from reading",
         "The command ends it, but can lose events; see docs/operations/monitoring.md.")
+PROBLEM("reconcile.polls_late", warning, ONGOING_SLOWLY, "tool",
+        "For a minute, a tool has had more polls due than a pod can make",
+        "A pod makes 32 at a time for each tool. Raise its poll_max_ms, or add pods.")
 PROBLEM("relay.bookmark_old", warning, ONGOING_SLOWLY, "topic",
         "The relay has not stored its bookmark for five minutes, so a takeover will read more",
         "Check the latency of Kafka.")

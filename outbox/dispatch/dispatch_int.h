@@ -27,6 +27,7 @@ struct tool {
     atomic_int_fast64_t reserved; // see claim_reserve()
     atomic_size_t request_bytes;  // of the calls in flight
     int64_t questions; // in flight. Thread: reconcile
+    int64_t questions_due_us; // since when more are due than it has room for, or 0. Likewise
     atomic_bool more[2]; // by enum ledger_kind: the ledger may have more than there was room for
     atomic_bool has_other_pod; // while it fails on every worker of this pod
     struct oauth *oauth;

@@ -29,6 +29,7 @@ enum {
     CONNECT_MS = 500,
     TRIES = 3,
     IDLE_POLL_MS = 1000,
+    LATE_MS = 60000, // for so long, a tool has had more questions due than it could ask
 };
 
 struct reconciler {
@@ -39,6 +40,7 @@ struct reconciler {
     struct question *answered;
     size_t answered_n;
     int64_t look_us;
+    bool has_more; // some tool has questions_due_us
     struct poll poll;
 };
 
@@ -204,6 +206,36 @@ static struct question *question_new(struct reconciler *r, const struct ledger_q
     return q;
 }
 
+// A tool that has got all of its share probably has more.
+static void note_share(struct reconciler *r, struct tool *tool, bool filled)
+{
+    int64_t now_us = clock_mono_us();
+    if (!filled || tool->questions_due_us == 0) {
+        tool->questions_due_us = filled ? now_us : 0;
+    } else if (now_us - tool->questions_due_us > LATE_MS * CLOCK_MS) {
+        tool->questions_due_us = now_us;
+        log_event(LOG_WARN, "reconcile.polls_late", LOG_TEXT("tool", tool->config->name));
+    }
+    r->has_more |= filled;
+}
+
+// The rows of one tool are adjacent.
+static void note_shares(struct reconciler *r, const struct worker_build *build,
+                        const struct span *tools, size_t n, int32_t limit,
+                        const struct ledger_question *rows, size_t rows_n)
+{
+    for (size_t i = 0, row = 0; i < n; i++) {
+        size_t first = row;
+        while (row < rows_n && span_eq(rows[row].tool_name, tools[i])) {
+            row++;
+        }
+        struct tool *tool = tools_of_build(r->outbox, build, tools[i]);
+        if (tool != NULL) {
+            note_share(r, tool, (row - first) * n >= (size_t)limit);
+        }
+    }
+}
+
 static void claim(struct reconciler *r, const struct worker_build *build, const struct span *tools,
                   size_t n, int32_t limit)
 {
@@ -220,6 +252,7 @@ static void claim(struct reconciler *r, const struct worker_build *build, const 
     if (outcome != OUTCOME_OK || rows_n > 0) {
         poll_release(&r->poll);
     }
+    note_shares(r, build, tools, n, limit, rows, outcome == OUTCOME_OK ? rows_n : 0);
     if (outcome != OUTCOME_OK) { // what it may have claimed is due again when its time is over
         log_event(LOG_WARN, "reconcile.claim_failed", LOG_OUTCOME(outcome),
                   LOG_TEXT("detail", fence_error(r->lane)));
@@ -271,6 +304,25 @@ static void look(struct reconciler *r)
             to++;
         }
         look_for_build(r, tools + from, to - from);
+    }
+}
+
+// Between two looks, a tool with a backlog asks again as soon as half of its questions are answered.
+static void refill(struct reconciler *r)
+{
+    if (!r->has_more || is_stopping(r)) {
+        return;
+    }
+    r->has_more = false;
+    size_t n;
+    struct tool **tools = tools_served(r->outbox, r->arena, &n);
+    for (size_t i = 0; i < n; i++) {
+        const struct tool *tool = tools[i];
+        struct span name = span_of(tool->config->name);
+        if (tool->questions_due_us != 0 && tool->questions <= QUESTIONS_PER_TOOL / 2) {
+            claim(r, tool->build, &name, 1, (int32_t)(QUESTIONS_PER_TOOL - tool->questions));
+        }
+        r->has_more |= tool->questions_due_us != 0;
     }
 }
 
@@ -458,6 +510,7 @@ static void round_of(struct reconciler *r, struct undoing *undoing)
         }
         r->look_us = now + interval_us;
     }
+    refill(r);
     record_answered(r); // what could not be asked at all
     int64_t wait_us = r->look_us - clock_mono_us();
     if (wait_us > IDLE_POLL_MS * CLOCK_MS) {

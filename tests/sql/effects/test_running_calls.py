@@ -31,7 +31,8 @@ def poll(db, one, status, at_work, **more):
     """Returns the seconds until the next poll."""
     due(db, one)
     [row] = claim_queries(db)
-    item = {"operation_id": one, "owner": "q1", "query": row.queries, "evidence": {"status": status}}
+    evidence = {"status": status, "body_digest": row.queries}
+    item = {"operation_id": one, "owner": "q1", "query": row.queries, "evidence": evidence}
     record_query(db, item | {"at_work": at_work} | more)
     wait = "SELECT extract(epoch FROM o.not_before - e.at) FROM @schema@.tool_operations o "
     wait += "JOIN @schema@.operation_evidence e USING (operation_id) ORDER BY e.evidence_id DESC LIMIT 1"
@@ -142,3 +143,16 @@ def test_the_poll_url_reaches_the_query(db):
     _, [one] = planned(db, "job", capability="query", declaration={})
     respond(db, claim(db, one)[0], p_poll_urls=(["https://cloud.example/jobs/7"], "text[]"))
     assert [row.poll_url for row in claim_queries(db)] == ["https://cloud.example/jobs/7"]
+
+
+def test_a_repeated_answer_adds_no_evidence(db):
+    one = job(db)
+    for number, digest in enumerate("aaabba"):
+        due(db, one)
+        [row] = claim_queries(db)
+        evidence = {"status": 200, "body_digest": digest, "took_ms": number}
+        item = {"operation_id": one, "owner": "q1", "query": row.queries, "evidence": evidence, "at_work": True}
+        assert [record_query(db, item)[0].outcome for _ in range(2)] == ["recorded"] * 2
+    kept = "SELECT detail #>> '{evidence,body_digest}' FROM @schema@.operation_evidence WHERE detail ? 'query'"
+    assert db.one(f"SELECT ARRAY({kept} ORDER BY evidence_id)") == ["a", "b", "a"]
+    assert db.operation(one).queries == 6

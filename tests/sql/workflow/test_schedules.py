@@ -116,3 +116,11 @@ def test_times_during_a_pause_never_fire(db):
     drain(db)
     assert not db.one("SELECT schedule FROM @iface@.schedule_control('default', 's', 'resume')")["paused"]
     assert claim(db) == []
+
+
+def test_a_time_zone_is_utc_or_the_exact_name_of_one(db):
+    wrong = ["CET", "europe/berlin", "Europe/Berln", "Europe/Berlin+1", "Foo/Bar5", "Europe/", "../UTC", "", "a/" * 200]
+    query = """SELECT ARRAY(SELECT name FROM (SELECT name FROM pg_timezone_names WHERE name ~ '^(Europe|America|Etc)/'
+                                              UNION ALL SELECT unnest(%s::text[])) given
+                            WHERE name !~ 'GMT[-+](0|[2-9]|1.)' AND NOT @schema@.is_time_zone(name))"""
+    assert db.one(query, wrong) == wrong

@@ -185,7 +185,7 @@ END $$;
 -- attempt, and as the operation that replaces it if it was corrected.
 CREATE OR REPLACE FUNCTION @schema@.ledger_item(p_query jsonb, p_operation_id text, p_evidence_id bigint,
     p_requests boolean, p_results boolean) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql STABLE SET enable_bitmapscan = off AS $$
 DECLARE
     o        @schema@.tool_operations;
     v_first  record;
@@ -196,8 +196,10 @@ BEGIN
     IF NOT FOUND OR o.tool_name <> p_query ->> 'tool' OR o.attempts = 0 OR starts_with(o.tool_name, 'holdfast.') THEN
         RETURN NULL;
     END IF;
+    -- A range, so that only the index by operation has this order.
     SELECT e.evidence_id, e.at INTO v_first FROM @schema@.operation_evidence e
-    WHERE e.operation_id = p_operation_id AND @schema@.starts_attempt(e.kind) ORDER BY e.evidence_id + 0 LIMIT 1;
+    WHERE e.operation_id BETWEEN p_operation_id AND p_operation_id AND @schema@.starts_attempt(e.kind)
+    ORDER BY e.operation_id, e.evidence_id LIMIT 1;
     IF NOT FOUND OR v_first.evidence_id <> p_evidence_id OR NOT @schema@.first_sent_within(v_first.at, p_query) THEN
         RETURN NULL;
     ELSIF @schema@.replacement_of(o) IS NOT NULL THEN

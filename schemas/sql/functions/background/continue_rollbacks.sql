@@ -1,5 +1,5 @@
 -- continue_rollbacks: advances the rollbacks whose compensations have just settled.                   interface; worker
--- It only saves the wait for the next poll of their follow-ups. Returns the runs that it has woken, with their last
+-- It only saves the wait until their follow-ups are due. Returns the runs that it has woken, with their last
 -- epoch.
 -- Errors: 22023, 25001. Locks: gate (shared); follow-ups (SKIP LOCKED); then as advance_rollback().
 CREATE OR REPLACE FUNCTION @iface@.continue_rollbacks(p_operation_ids text[])
@@ -21,9 +21,7 @@ BEGIN
     v_followup_ids := ARRAY(
         SELECT (SELECT rollback_row.followup_id FROM @schema@.rollbacks rollback_row
                 WHERE rollback_row.run_id = chooser.run_id)
-        FROM (SELECT (SELECT @schema@.choosing_rollback(effect) FROM @schema@.tool_operations effect
-                      WHERE effect.operation_id = compensation.compensates)
-              FROM @schema@.tool_operations compensation
+        FROM (SELECT @schema@.rollback_of_undo(compensation.compensates) FROM @schema@.tool_operations compensation
               WHERE compensation.operation_id = ANY (p_operation_ids) OFFSET 0) AS chooser(run_id));
     v_followup_ids := ARRAY(
         SELECT followup.id FROM @schema@.followups followup

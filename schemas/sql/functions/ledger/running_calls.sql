@@ -29,6 +29,22 @@ BEGIN
             ORDER BY said.evidence_id + 0 DESC LIMIT 1);
 END $$;
 
+-- poll_answer: the fields of a poll's evidence that say what the service answered. They are never encrypted.
+CREATE OR REPLACE FUNCTION @schema@.poll_answer(p_evidence jsonb) RETURNS jsonb[]
+LANGUAGE sql IMMUTABLE
+RETURN ARRAY[p_evidence -> 'fault', p_evidence -> 'status', p_evidence -> 'finding', p_evidence -> 'body_digest'];
+
+-- repeats_last_poll: whether the call's latest evidence is a poll with the same answer.
+CREATE OR REPLACE FUNCTION @schema@.repeats_last_poll(p_operation_id text, p_evidence jsonb) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET enable_bitmapscan = off AS $$
+BEGIN
+    -- A range, so that only the index by operation has this order.
+    RETURN (SELECT said.kind = 'query'
+                   AND @schema@.poll_answer(said.detail -> 'evidence') = @schema@.poll_answer(p_evidence)
+            FROM @schema@.operation_evidence said WHERE said.operation_id BETWEEN p_operation_id AND p_operation_id
+            ORDER BY said.operation_id DESC, said.evidence_id DESC LIMIT 1) IS TRUE;
+END $$;
+
 -- escalation_time: when escalate_after_ms ends, but not while the call is running.
 CREATE OR REPLACE FUNCTION @schema@.escalation_time(o @schema@.tool_operations, p_declaration jsonb) RETURNS timestamptz
 LANGUAGE sql STABLE

@@ -1,11 +1,12 @@
 -- record_query(p_operation_ids[], p_owners[], p_queries[], p_retry_ms[], p_evidence[], p_at_work[], p_remote_ids[],
---              p_poll_urls[]) → item, outcome, run_id, status                                                        interface; worker
+--              p_poll_urls[]) → item, outcome, run_id, status                                  interface; worker
 -- The holder of a query (claim_queries) says that it told nothing which settles the operation: no answer, or one that is no
 -- fact. Kept as evidence; the operation is free again and due after p_retry_ms (NULL: a back-off by the number of
 -- queries), for its own key, now that the remote was asked, or for another query: where there is no key, or where the
 -- remote said that it is at work on it (p_at_work; NULL: nowhere), and so has taken it (record_unknown). What does settle
 -- goes through converge. p_remote_ids (NULL: none) are kept for operations that have none, so that a job can be cancelled.
 -- p_poll_urls (NULL: none) replace the address of the next query.
+-- A running job's answer adds no evidence if it repeats the previous one.
 --
 -- Outcomes: recorded (also when it ran out and nobody came after it; asked again: the same), late (another query or claim
 --           came, or it is settled: evidence only), missing (no such operation or query).
@@ -23,6 +24,7 @@ AS $$
 #variable_conflict use_column
 DECLARE
     v_outcomes text[];
+    v_repeats  boolean[];
     v_named    text[];
     t          timestamptz;
 BEGIN
@@ -37,9 +39,13 @@ BEGIN
       ORDER BY o.operation_id FOR NO KEY UPDATE;
 
     t := clock_timestamp();
+    FOR n IN 1 .. cardinality(p_operation_ids) LOOP
+        v_repeats[n] := CASE WHEN p_at_work[n] THEN @schema@.repeats_last_poll(p_operation_ids[n], p_evidence[n]) END;
+    END LOOP;
     SELECT array_agg(CASE
                WHEN o.operation_id IS NULL OR coalesce(i.number NOT BETWEEN 1 AND o.queries, true) THEN 'missing'
                WHEN o.query_owner = i.owner AND o.queries = i.number AND o.status = 'unknown' THEN 'apply'
+               WHEN v_repeats[i.ord] AND o.query_owner IS NULL AND o.queries = i.number THEN 'recorded'
                WHEN EXISTS (SELECT FROM @schema@.operation_evidence e
                              WHERE e.operation_id = i.operation_id AND e.kind = 'query' AND e.dispatch_owner = i.owner
                                AND e.detail -> 'query' = to_jsonb(i.number) OFFSET 0) THEN 'recorded'
@@ -56,7 +62,7 @@ BEGIN
            AS i(operation_id, owner, number, evidence, outcome, ord)
       JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
       LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id
-     WHERE i.outcome IN ('apply', 'late') ORDER BY i.ord;
+     WHERE i.outcome = 'late' OR (i.outcome = 'apply' AND v_repeats[i.ord] IS NOT TRUE) ORDER BY i.ord;
     PERFORM @schema@.query_over(t, array_agg(i.operation_id), array_agg(i.retry_ms), array_agg(i.at_work),
                                 array_agg(@schema@.poll_report(i.at_work, i.evidence)))
        FROM unnest(p_operation_ids, p_retry_ms, p_at_work, p_evidence, v_outcomes)

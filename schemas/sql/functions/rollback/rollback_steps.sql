@@ -21,9 +21,10 @@ BEGIN
     PERFORM @schema@.send_undo_event(p_operation_id);
 END $$;
 
--- advance_rollback: marks the next effect as due, or ends the rollback. Returns ended, waiting, blocked, or more if it
--- can go on at once. The caller holds the lock of its follow-up.
--- Locks: tasks, leases, runs and operations of the family (SKIP LOCKED), and only when nothing has to be waited for.
+-- advance_rollback: marks the next effect as due, or ends the rollback. Returns ended, waiting, blocked, more if it
+-- can go on at once, started if it has marked an effect, or undoing if it waits for that effect's undo.
+-- The caller holds the lock of its follow-up.
+-- Locks: tasks, leases, runs and operations of the family (SKIP LOCKED), and only to advance or to sleep.
 CREATE OR REPLACE FUNCTION @schema@.advance_rollback(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -35,12 +36,17 @@ DECLARE
     v_state    text;
     v_kept     @schema@.tool_operations[];
     v_blocker  text;
+    v_obstacle jsonb;
 BEGIN
     IF @schema@.follows_plan(p_run_id) THEN
         RETURN @schema@.follow_rollback_plan(p_run_id);
     END IF;
     v_chains := @schema@.rollback_chains(p_run_id);
-    IF @schema@.rollback_obstacle(v_chains) IS NOT NULL OR NOT @schema@.lock_chains(v_chains) @> v_chains THEN
+    v_obstacle := @schema@.rollback_obstacle(v_chains);
+    IF v_obstacle ? 'operation_ids' AND @schema@.awaits_own_undo(p_run_id, v_obstacle) THEN
+        RETURN CASE WHEN NOT @schema@.lock_chains(v_chains) @> v_chains THEN 'waiting'
+                    WHEN @schema@.awaits_own_undo(p_run_id, v_obstacle) THEN 'undoing' ELSE 'waiting' END;
+    ELSIF v_obstacle IS NOT NULL OR NOT @schema@.lock_chains(v_chains) @> v_chains THEN
         RETURN 'waiting';
     END IF;
     IF NOT v_chains @> @schema@.rollback_chains(p_run_id) OR @schema@.rollback_obstacle(v_chains) IS NOT NULL THEN
@@ -64,7 +70,7 @@ BEGIN
             RETURN 'blocked';
         END IF;
         PERFORM @schema@.start_undo(p_run_id, v_call.operation_id);
-        RETURN 'waiting';
+        RETURN 'started';
     END LOOP;
     v_now := clock_timestamp();
     PERFORM @schema@.mark_undone(v_now, @schema@.undone_operations(v_chains, true));
@@ -73,18 +79,22 @@ BEGIN
 END $$;
 
 -- advance_rollbacks: applies rollback follow-ups that the caller has locked. Returns those that the caller must delete
--- in o_done, and the runs that it has woken in o_runs. A rollback that has waited longer is polled less often.
+-- in o_done, and the runs that it has woken in o_runs. One that waits for its own undo sleeps
+-- (rollback_wakes.sql). Another is polled, less often the longer it has waited.
 CREATE OR REPLACE FUNCTION @schema@.advance_rollbacks(p_ids bigint[], OUT o_done bigint[], OUT o_runs uuid[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_until    timestamptz := clock_timestamp() + interval '200 milliseconds'; -- the pod's thread also acquires runs
     v_followup record;
+    v_state    text;
+    v_named    boolean; -- the rollback's row names this follow-up, so that wake_rollback() finds it
 BEGIN
     FOR v_followup IN
         SELECT followup.id, followup.subject::uuid AS run_id, followup.tenant_id FROM @schema@.followups followup
         WHERE followup.id = ANY (p_ids) ORDER BY followup.due_at, followup.id
     LOOP
-        CASE @schema@.advance_rollback(v_followup.run_id)
+        v_state := @schema@.advance_rollback(v_followup.run_id);
+        CASE v_state
         WHEN 'ended' THEN
             o_done := o_done || v_followup.id;
             o_runs := o_runs || ARRAY(SELECT woken.run_id FROM @schema@.ready woken
@@ -97,12 +107,15 @@ BEGIN
                           VALUES ('rollback', v_followup.run_id, v_followup.tenant_id, clock_timestamp()) RETURNING id)
             UPDATE @schema@.rollbacks rollback_row SET followup_id = (TABLE next), advanced_at = clock_timestamp()
             WHERE rollback_row.run_id = v_followup.run_id;
-        WHEN 'waiting' THEN
+        WHEN 'waiting', 'started', 'undoing' THEN
             UPDATE @schema@.rollbacks rollback_row SET followup_id = v_followup.id
             WHERE rollback_row.run_id = v_followup.run_id AND rollback_row.followup_id IS DISTINCT FROM v_followup.id;
+            v_named := NOT FOUND;
             UPDATE @schema@.followups followup
-            SET due_at = clock_timestamp()
-                         + least((clock_timestamp() - rollback_row.advanced_at) / 4, interval '5 seconds')
+            SET due_at = clock_timestamp() + CASE
+                WHEN v_state = 'undoing' AND v_named THEN interval '1 hour'
+                WHEN v_state = 'started' THEN interval '5 seconds'
+                ELSE least((clock_timestamp() - rollback_row.advanced_at) / 4, interval '5 seconds') END
             FROM @schema@.rollbacks rollback_row
             WHERE followup.id = v_followup.id AND rollback_row.run_id = v_followup.run_id;
         END CASE;

@@ -1,5 +1,21 @@
 -- Cron expressions. They are evaluated here so that all pods share one clock and one time zone database. Internal.
 
+-- is_time_zone: whether it is UTC or the exact name of a zone. PostgreSQL reads a name such as CET as a fixed offset,
+-- and one with a digit may be a POSIX rule. Only those are looked up in pg_timezone_names, which reads every zone's
+-- file. The SET clause undoes set_config().
+CREATE OR REPLACE FUNCTION @schema@.is_time_zone(p_name text) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET timezone = 'UTC' AS $$
+BEGIN
+    IF p_name = 'UTC' OR p_name NOT LIKE '%/%' THEN
+        RETURN p_name = 'UTC';
+    ELSIF p_name ~ '[0-9]' THEN
+        RETURN EXISTS (SELECT FROM pg_timezone_names z WHERE z.name = p_name);
+    END IF;
+    RETURN set_config('timezone', p_name, true) = p_name;
+EXCEPTION WHEN invalid_parameter_value THEN
+    RETURN false;
+END $$;
+
 -- cron_interval: the seconds of "@every 90m", which fires at their multiples since 1970. NULL for other expressions. Raises 22023.
 CREATE OR REPLACE FUNCTION @schema@.cron_interval(p_cron text) RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE AS $$

@@ -172,8 +172,7 @@ BEGIN
         WHEN p_jitter_ms NOT BETWEEN 0 AND 86400000 THEN 'jitter_ms must be from 0 to 86400000 (1 day)'
         WHEN (SELECT @schema@.payload_bytes(p_input, m.n) > m.n FROM @schema@.control c, least(c.max_body_bytes, 2097152) AS m(n))
             THEN 'input is too large for a schedule; store it elsewhere and pass a reference'
-        -- PostgreSQL reads a name such as CET as a fixed offset.
-        WHEN v_zone <> 'UTC' AND NOT EXISTS (SELECT FROM pg_timezone_names z WHERE z.name = v_zone AND z.name LIKE '%/%')
+        WHEN NOT @schema@.is_time_zone(v_zone)
             THEN format('unknown time zone "%s"; use UTC or a name such as Europe/Berlin', v_zone)
         ELSE @schema@.too_long('by', p_by) END, @schema@.declared_refusal(p_tenant, p_name));
     IF detail IS NULL THEN
