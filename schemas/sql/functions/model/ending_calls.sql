@@ -44,7 +44,7 @@ BEGIN
 END $$;
 
 -- ending_calls: returns {calls, calls_truncated} for a run that has failed or was cancelled, and otherwise {}.
--- The relay calls it, so it reads at most 1,000 operations of the run's family, and lists at most 100.
+-- The relay calls it, so it reads at most 1,000 operations and 100 descendants of the run, and lists at most 100 calls.
 CREATE OR REPLACE FUNCTION @schema@.ending_calls(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE @plan_batch@ AS $$
 DECLARE
@@ -84,8 +84,12 @@ BEGIN
             CONTINUE WHEN x.is_own IS NOT TRUE OR x.tool_name IN ('holdfast.undo', 'holdfast.rollback')
                           OR (NOT x.is_current AND x.created_at > v_ended_at); -- of a later retry
             IF x.tool_name = 'holdfast.task' THEN
-                v_chains := v_chains || ARRAY(SELECT child FROM @schema@.child_link(x.operation_id) child
-                                              WHERE child <> ALL (v_chains));
+                IF cardinality(v_chains) > v_most THEN
+                    v_partial := true;
+                ELSE
+                    v_chains := v_chains || ARRAY(SELECT child FROM @schema@.child_link(x.operation_id) child
+                                                  WHERE child <> ALL (v_chains));
+                END IF;
                 -- The calls of a child that has ended speak for it.
                 CONTINUE WHEN x.status IN ('failed_final', 'cancelled') OR NOT x.is_independent;
             END IF;
