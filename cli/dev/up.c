@@ -158,7 +158,6 @@ static void stack_sets(struct up *up)
     keep_set(arena_printf(up->arena, "redis.url=redis://127.0.0.1:%u/0", up->stack.redis_port), up);
     keep_set(arena_printf(up->arena, "kafka.bootstrap.servers=%s", up->bootstrap), up);
     keep_set("pod.development=true", up);
-    keep_set("pod.newest_build_only=true", up);
     if (up->mock != NULL) {
         keep_set("relay.mode=at_least_once", up);
         // The mock's groups wait for nearly a session before partitions move to a new member.
@@ -668,6 +667,7 @@ static bool start_all(struct up *up, char *conf, size_t size)
     }
     invocation_each(up->inv, "set", keep_set, up);
     pod_login_sets(up);
+    keep_set("pod.newest_build_only=true", up); // not in the file, which other pods may use
     stack_sets(up);
     printf("starting %ld pod%s\n", up->pod_n, up->pod_n == 1 ? "" : "s");
     fflush(stdout);

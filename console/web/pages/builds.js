@@ -1,7 +1,7 @@
 // The builds of each service side by side, with their ramps.
 import { action, field } from "../actions.js";
 import { get, post, withQuery } from "../api.js";
-import { badge, card, code, empty, link, small, table } from "../components.js";
+import { badge, card, empty, link, small, table } from "../components.js";
 import { h } from "../dom.js";
 import { filterForm, listQuery, selectFilter } from "../filters.js";
 import { capitalize, count, duration, plural } from "../format.js";
@@ -9,7 +9,7 @@ import { capitalize, count, duration, plural } from "../format.js";
 /**
  * @typedef {Record<"pods" | "pinned" | "needed_by" | "succeeded" | "failed" | "failing" | "calls" | "failed_calls", number>
  *   & Record<"percent" | "share" | "p50_ms" | "p95_ms", number | null>
- *   & {service: string, build: string, started_at: string | null, set_by: string | null, can_stop: keyof typeof VERDICTS}} Build
+ *   & {service: string, build: string, started_at: string | null, can_stop: keyof typeof VERDICTS}} Build
  */
 
 const VERDICTS = {
@@ -56,8 +56,11 @@ const promoteAction = ({ service, build }) =>
     run: (values) => change("promote", { ...values, service, build }),
   }));
 
+/** @param {Child} text */
+const remark = (text) => h("p.remark", {}, small(text));
+
 /** @param {number} failed @param {number} all */
-const failures = (failed, all) => (all ? [`${((100 * failed) / all).toFixed(1)}%`, small(`${count(failed)} of ${count(all)}`)] : "–");
+const failures = (failed, all) => (all ? [`${((100 * failed) / all).toFixed(1)}%`, remark(`${count(failed)} of ${count(all)}`)] : "–");
 
 /** @param {Record<string, string>} filter @param {Child} text */
 const runsLink = (filter, text) => link(withQuery("#/runs", filter), text);
@@ -65,15 +68,18 @@ const runsLink = (filter, text) => link(withQuery("#/runs", filter), text);
 /** @param {Build[]} builds */
 const buildTable = (builds) =>
   table(builds, {
-    Build: ({ build, pods }) => [runsLink({ build }, code(build)), small(plural(pods, "pod"))],
-    Ramp: ({ percent, set_by }) => (percent === null ? "–" : [`${percent}%`, small(set_by)]),
-    Share: ({ share }) => (share === null ? "–" : `${share}%`),
-    "Failed runs": ({ failed, succeeded }) => failures(failed, failed + succeeded),
-    Failing: ({ build, failing }) => (failing ? runsLink({ build, failing: "true" }, count(failing)) : "0"),
+    Build: ({ build, pods }) => [runsLink({ build }, h("code.wrapped", {}, build)), remark(plural(pods, "pod"))],
+    Share: ({ share, percent }) => [share === null ? "–" : `${share}%`, percent !== null && remark(`ramp ${percent}%`)],
+    "Failed runs": ({ build, failed, succeeded, failing }) => [
+      failures(failed, failed + succeeded),
+      failing > 0 && remark(runsLink({ build, failing: "true" }, `${count(failing)} failing`)),
+    ],
     "Failed calls": ({ failed_calls, calls }) => failures(failed_calls, calls),
-    Duration: ({ p50_ms, p95_ms }) => (p50_ms === null || p95_ms === null ? "–" : [duration(p50_ms), small(`p95 ${duration(p95_ms)}`)]),
-    "Needed by": ({ build, needed_by, pinned }) => [plural(needed_by, "run"), pinned > 0 && small(runsLink({ pinned: build }, `${count(pinned)} pinned`))],
-    "Can stop": ({ can_stop }) => badge(VERDICTS[can_stop][0], VERDICTS[can_stop][1]),
+    Duration: ({ p50_ms, p95_ms }) => (p50_ms === null || p95_ms === null ? "–" : [duration(p50_ms), remark(`p95 ${duration(p95_ms)}`)]),
+    "Can stop": ({ build, can_stop, needed_by, pinned }) => [
+      badge(VERDICTS[can_stop][0], VERDICTS[can_stop][1]),
+      needed_by > 0 && remark([`needed by ${plural(needed_by, "run")} `, pinned > 0 && runsLink({ pinned: build }, `(${count(pinned)} pinned)`)]),
+    ],
     Actions: (build) => [rampAction(build.service, build), " ", build.started_at && promoteAction(build)],
   });
 
