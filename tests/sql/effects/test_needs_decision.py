@@ -44,6 +44,16 @@ def test_a_call_without_a_capability_is_reported_once_and_then_resolved(db):
     assert db.sql("SELECT * FROM @schema@.watched_calls") == []
 
 
+def test_a_refused_resend_is_reported_once(db):
+    _, [one] = planned(db, "pay", **KEY)
+    sent(db, one)
+    assert reasons(db) == []
+    for _ in range(2):
+        due(db, one)
+        answered(db, claim(db, one, verb="claim_unknown")[0], verdict="failed_final")
+        assert reasons(db) == ["resend_refused"]
+
+
 def test_an_expired_claim_is_reported(db):
     _, [one] = planned(db, "sms", capability="none", declaration={})
     claim(db, one)
@@ -82,7 +92,7 @@ def test_a_refused_resend_is_reported_when_no_further_one_is_safe(db):
     pass_hours(db, 2)
     assert reasons(db) == []
     answered(db, again, "failed_final")
-    assert reasons(db) == ["cannot_resend"]
+    assert reasons(db) == ["resend_refused"]
 
 
 def test_an_accepted_job_is_reported_after_its_timeout(db):

@@ -60,6 +60,7 @@ BEGIN
         WHERE op.operation_id = ANY (p_operation_ids) AND @schema@.decision_time(p_t, op) <= p_t
         RETURNING op.operation_id, CASE WHEN @schema@.keeps_crashing(op) THEN 'crashing'
                                         WHEN op.escalated_at IS NOT NULL THEN 'escalated'
+                                        WHEN @schema@.refused_a_resend(op) THEN 'resend_refused'
                                         ELSE 'cannot_resend' END AS why)
     SELECT array_agg(one.operation_id ORDER BY one.operation_id),
            array_agg(jsonb_build_object('why', one.why) ORDER BY one.operation_id)

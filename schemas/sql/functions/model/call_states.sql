@@ -24,6 +24,18 @@ BEGIN
             WHERE e.operation_id = o.operation_id AND e.kind = 'query' ORDER BY e.evidence_id DESC LIMIT 1) IS TRUE;
 END $$;
 
+-- refused_a_resend: whether the service has refused a later attempt, which says nothing about the first.
+-- note_polls() marks such a call, so that others need no lookup.
+CREATE OR REPLACE FUNCTION @schema@.refused_a_resend(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF o.failed_polls IS DISTINCT FROM 5 THEN
+        RETURN false;
+    END IF;
+    RETURN EXISTS (SELECT FROM @schema@.operation_evidence said
+                   WHERE said.operation_id = o.operation_id AND said.kind = 'response');
+END $$;
+
 -- call_state: of an unknown operation, needs_decision if only an operator can settle it or it is overdue; accepted if it is
 -- running; otherwise resending, which includes status queries.
 CREATE OR REPLACE FUNCTION @schema@.call_state(o @schema@.tool_operations) RETURNS text
@@ -34,6 +46,7 @@ BEGIN
                 WHEN o.escalated_at IS NOT NULL OR @schema@.keeps_crashing(o) THEN 'needs_decision'
                 WHEN @schema@.has_query(o.capability, o.declaration) AND NOT @schema@.lacks_query_address(o)
                     THEN 'resending'
+                WHEN @schema@.refused_a_resend(o) THEN 'needs_decision'
                 WHEN o.not_before IS NOT NULL AND @schema@.may_repeat_key(o, greatest(o.not_before, now())) THEN 'resending'
                 ELSE 'needs_decision' END;
 END $$;

@@ -41,6 +41,9 @@ BEGIN
     VALUES (t, o.operation_id, i.attempt, i.owner, i.revision, (SELECT l.epoch FROM @schema@.worker_leases l WHERE l.run_id = o.run_id),
             v_kind, jsonb_build_object('verdict', i.verdict, 'evidence', i.evidence, 'remote_id', i.remote_id,
                                        'result', coalesce(p_kept, p_result), 'digest', i.digest));
+    IF v_kind = 'response' THEN -- after the evidence, from which its state follows
+        PERFORM @schema@.watch_calls(t, ARRAY[o.operation_id]);
+    END IF;
     RETURN CASE v_kind WHEN 'response' THEN 'evidence_only' WHEN 'unmatched' THEN 'missing' ELSE v_kind END;
 END $$;
 
@@ -58,7 +61,6 @@ BEGIN
            not_before = @schema@.due_again(x.capability, x.declaration, x.first_sent_at, x.retention_ms, t, @schema@.back_off_ms(x.attempts))
      WHERE x.operation_id = o.operation_id RETURNING x.claimed_attempt - x.attempts_not_sent = 1 INTO v_first;
     PERFORM @schema@.note_polls(t, ARRAY[o.operation_id], '{refused}');
-    PERFORM @schema@.watch_calls(t, ARRAY[o.operation_id]);
     IF v_first THEN
         PERFORM @schema@.emit_operations(t, ARRAY[o.operation_id], '{operation.unknown}', ARRAY['{"why": "lost_history"}'::jsonb]);
     END IF;
