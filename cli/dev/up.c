@@ -667,7 +667,6 @@ static bool start_all(struct up *up, char *conf, size_t size)
     }
     invocation_each(up->inv, "set", keep_set, up);
     pod_login_sets(up);
-    keep_set("pod.newest_build_only=true", up); // not in the file, which other pods may use
     stack_sets(up);
     printf("starting %ld pod%s\n", up->pod_n, up->pod_n == 1 ? "" : "s");
     fflush(stdout);
