@@ -31,8 +31,12 @@ class Comparison:
                 print(f"{self.title} {repetition + 1}/{repetitions} {name}: {shown}", file=sys.stderr, flush=True)
         rows = [[systems[name], *(report.spread(got, key) for key in self.columns)] for name, got in rounds.items()]
         print(report.table([self.title, *self.columns.values()], rows), end="\n\n")
-        medians = {name: {key: statistics.median(r[key] for r in got) for key in got[0]} for name, got in rounds.items()}
-        margins = self.judge(medians["holdfast"], medians["restate"]) if {"holdfast", "restate"} <= systems.keys() else []
+        medians = {
+            name: {key: statistics.median(r[key] for r in got) for key in got[0]} for name, got in rounds.items()
+        }
+        margins = (
+            self.judge(medians["holdfast"], medians["restate"]) if {"holdfast", "restate"} <= systems.keys() else []
+        )
         return margins, {f"{name}, {self.title.lower()}": figures for name, figures in medians.items()}
 
     def judge(self, own: Figures, peer: Figures) -> list[float]:

@@ -18,7 +18,7 @@ COMPARISON = Comparison(
 
 
 def one_round(system: systems.System, size: float) -> Figures:
-    figures = {}
+    figures: Figures = {}
     system.run("real3", max(1, round(1000 * size)))  # warm-up
     for kind in KINDS:
         used = system.run(f"{kind}3", max(1, round(BACKLOG * size)))

@@ -9,7 +9,8 @@ struct broker_health;
 
 /* Starts a thread, or returns NULL. `inputs` are the topics that the pod reads besides holdfast's
  * own. `broker` must outlive it, but the other arguments need not. */
-MUST_CHECK struct broker_health *broker_health_start(struct broker *broker, const struct config *cfg,
+MUST_CHECK struct broker_health *broker_health_start(struct broker *broker,
+                                                     const struct config *cfg,
                                                      const char *const *inputs, size_t input_n);
 /* Waits for a request in progress, and frees `health`, which may be NULL. */
 void broker_health_stop(struct broker_health *health);

@@ -4,7 +4,8 @@
  *   kafka_driver BOOTSTRAP TASK_TOPIC RESULT_TOPIC
  *
  * The kind of a request is a handler name. Tasks of the kind "once" have max_attempts = 1, and
- * the kind "call" sends call records for the tool "send". A failed run or a second result of a run ends the program. */
+ * the kind "call" sends call records for the tool "send". A failed run or a second result of a run
+ * ends the program. */
 #include <librdkafka/rdkafka.h>
 #include <math.h>
 #include <pthread.h>
@@ -83,9 +84,9 @@ static void submit(const struct round *round, int number)
                  "{\"type\":\"call\",\"task_id\":\"%s\",\"tool\":\"send\",\"request\":{\"n\":%d}}",
                  key, number);
     else
-    snprintf(value, sizeof value,
-             "{\"task_id\":\"%s\",\"handler\":\"%s\",%s\"input\":{\"steps\":[]}}", key, round->kind,
-             strcmp(round->kind, "once") == 0 ? "\"max_attempts\":1," : "");
+        snprintf(value, sizeof value,
+                 "{\"task_id\":\"%s\",\"handler\":\"%s\",%s\"input\":{\"steps\":[]}}", key,
+                 round->kind, strcmp(round->kind, "once") == 0 ? "\"max_attempts\":1," : "");
     check(rd_kafka_producev(
         round->producer, RD_KAFKA_V_TOPIC(round->topic), RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY),
         RD_KAFKA_V_KEY(key, strlen(key)), RD_KAFKA_V_VALUE(value, strlen(value)), RD_KAFKA_V_END));

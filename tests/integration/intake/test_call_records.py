@@ -93,7 +93,9 @@ def test_another_tool_or_request_is_a_conflict(site):
     call(site, "changed", "echo", request={"n": 1})
     call(site, "changed", "pay", request={"n": 1})
     call(site, "changed", "echo", request={"n": 2})
-    site.until("(SELECT count(*) = 2 FROM @schema@.requests WHERE task_id = 'changed' AND outcome = 'request_conflict')")
+    site.until(
+        "(SELECT count(*) = 2 FROM @schema@.requests WHERE task_id = 'changed' AND outcome = 'request_conflict')"
+    )
 
 
 def test_a_refused_call_fails_with_the_response_and_a_retry_sends_it_again(site):

@@ -1,6 +1,13 @@
 /* rollout.py in C. Compile it with the strings VERSION and NOTES. */
 #include <holdfast/worker.h>
 
+#ifndef VERSION
+#define VERSION "v1"
+#endif
+#ifndef NOTES
+#define NOTES "notes"
+#endif
+
 static void note(const char *task, const char *what, const char *key)
 {
     int notes = open(NOTES, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);

@@ -17,7 +17,12 @@ def claimed(db, task, handler="holdfast.call", **fields):
     waits = {"waits": [planned["operation_id"]], "wait_mode": "all", "stay": True}
     given = item(run, OWNER, commit_id=uuid.uuid4(), intents=[planned], **waits)
     db.commit(given, dispatcher="d")
-    return run, {"operation_id": planned["operation_id"], "owner": f"d/{given['commit_id']}", "revision": 1, "attempt": 1}
+    return run, {
+        "operation_id": planned["operation_id"],
+        "owner": f"d/{given['commit_id']}",
+        "revision": 1,
+        "attempt": 1,
+    }
 
 
 def output(db, run):
@@ -43,7 +48,9 @@ def test_a_success_ends_the_run_once(db, size):
 def test_any_other_run_is_woken_as_usual(db, twist, alone):
     run, claim = claimed(db, "t", handler="plan" if twist == "other handler" else "holdfast.call")
     results = {"encrypted": {"$sealed": "x"}, "omitted": {"$result_too_large": True}}
-    answers = [claim | {"result": results.get(twist, {}), "verdict": "failed_final" if twist == "refused" else "succeeded"}]
+    answers = [
+        claim | {"result": results.get(twist, {}), "verdict": "failed_final" if twist == "refused" else "succeeded"}
+    ]
     if twist == "expired":
         db.sql("UPDATE @schema@.worker_leases SET expires_at = now() - interval '1 s' WHERE run_id = %s", run.run_id)
     if twist == "other pod":

@@ -11,7 +11,6 @@ import holdfast.NoReplyException;
 import holdfast.Options;
 import holdfast.Task;
 import holdfast.Tool;
-import holdfast.Tool;
 import holdfast.internal.Entities;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
