@@ -82,12 +82,16 @@ static inline void fuzz_source(struct span bytes, struct arena *arena)
          .task_id_prefix = "", .dedup_key = "header:ce_id", .filter = "header:ce_type",
          .filter_value = "t", .signal = "", .connect_types = CONNECT_ALL, .max_attempts = 3,
          .tenant_from = "", .labels_from = "", .priority_from = "", .concurrency_key_from = "",
-         .not_before_from = ""},
+         .not_before_from = "", .tool = ""},
         {.name = "b", .topic = "t", .handler = "h", .tenant = "x", .task_id = "/task_id",
          .task_id_prefix = "b-", .dedup_key = "key:/handler", .filter = "", .filter_value = "",
          .signal = "", .max_attempts = 3, .tenant_from = "/handler", .allowed_tenants = "",
          .labels_from = "a=/labels, b=key:/task_id", .priority_from = "/priority",
-         .concurrency_key_from = "/task_id", .not_before_from = "/not_before"}};
+         .concurrency_key_from = "/task_id", .not_before_from = "/not_before", .tool = ""},
+        {.name = "c", .topic = "t", .handler = "holdfast.call", .tool = "pay", .tenant = "x",
+         .fan_out = true, .task_id = "key", .task_id_prefix = "c-", .dedup_key = "", .filter = "",
+         .filter_value = "", .signal = "", .max_attempts = 3, .tenant_from = "", .labels_from = "",
+         .priority_from = "", .concurrency_key_from = "", .not_before_from = ""}};
     const struct config cfg = {.sources = sources, .n_sources = COUNT_OF(sources)};
     struct raw_record record = {.topic = SPAN_LIT("t"), .key = bytes, .value = bytes};
     struct source_requests requests = {0};

@@ -468,6 +468,12 @@ static void offer_tasks(FILE *to, struct arena *arena)
         offer(to, arena_printf(arena, "task.%s", message_type_word(m.type)),
               message_record(&m, arena));
     }
+    /* A call is decoded as a submission, so only its own text has this schema. */
+    struct raw_record call = {
+        .topic = SPAN_LIT("t"),
+        .value = SPAN_LIT("{\"type\":\"call\",\"task_id\":\"t1\",\"tool\":\"pay\",\"request\":[]}")};
+    assert_true(message_decode(&call, NULL, arena, &(struct message){0}, &(struct reject){0}));
+    offer(to, "task.call", call.value);
     offer(to, "plan",
           SPAN_LIT("{\"steps\":[{\"id\":\"pay\",\"tool\":\"payments\",\"request\":{\"amount\":{\"$"
                    "ref\":\"/steps/a/result\"}},"
