@@ -816,7 +816,7 @@ const struct command command_table[] = {
      OPTIONS(
          {"search", 0, "TEXT", "only if the key, topic, reason or detail has TEXT, ignoring case"},
          {"since", 0, "TIME", "rejected at or after TIME: RFC 3339, or an age such as 2h"},
-         {"limit", 'n', "N", "at most the last N (default: 50)"}),
+         {"limit", 'n', "N", "at most the newest N, the oldest of them first (default: 50)"}),
      EXAMPLES_AND_JSON(
          {"holdfast dlq list", "see their IDs and reasons"},
          {"holdfast dlq list --json | jq -r .reason | sort | uniq -c", "reasons by count"})},

@@ -2,16 +2,24 @@
 #include "admin/events/letters_int.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/clock.h"
 #include "schemas/messages/dead_letter.h"
 
 enum { TIMES_BATCH = 1000 };
 
+struct line {
+    struct letter_position position;
+    struct json_node *node;
+    struct line *next;
+};
+
 struct letters {
+    struct arena *arena;
     struct json_builder *b;
-    struct json_node **lines; // a ring of the last `limit` lines
-    size_t limit, n;
+    struct line *lines; // as read, partition by partition
+    size_t n;
 };
 
 static struct json_node *line_json(const struct raw_record *record,
@@ -40,18 +48,37 @@ static struct json_node *line_json(const struct raw_record *record,
 static void keep(void *opaque, const struct stored_letter *letter)
 {
     struct letters *letters = opaque;
-    struct json_node *line = line_json(&letter->record, &letter->facts, letters->b);
-    json_put_integer(letters->b, line, "rejected_replays", letter->rejected_replays);
-    letters->lines[letters->n++ % letters->limit] = line;
+    struct line *line = arena_alloc(letters->arena, sizeof *line);
+    *line = (struct line){letter_position_of(&letter->record),
+                          line_json(&letter->record, &letter->facts, letters->b), letters->lines};
+    json_put_integer(letters->b, line->node, "rejected_replays", letter->rejected_replays);
+    letters->lines = line;
+    letters->n++;
 }
 
-static bool add_batch_times(struct admin *a, struct json_builder *b, struct json_node **lines,
+static int oldest_first(const void *left, const void *right)
+{
+    const struct line *a = left, *b = right;
+    return letter_compare(a->position, b->position);
+}
+
+static struct line *sorted_lines(const struct letters *letters)
+{
+    struct line *sorted = arena_array(letters->arena, letters->n + 1, sizeof *sorted);
+    size_t n = 0;
+    for (const struct line *line = letters->lines; line != nullptr; line = line->next)
+        sorted[n++] = *line;
+    qsort(sorted, n, sizeof *sorted, oldest_first);
+    return sorted;
+}
+
+static bool add_batch_times(struct admin *a, struct json_builder *b, const struct line *lines,
                             size_t n)
 {
     const char *ids[TIMES_BATCH];
     struct json_node *written = json_new_object(b);
     for (size_t i = 0; i < n; i++) {
-        const struct json_value *line = json_seal(b, lines[i]);
+        const struct json_value *line = json_seal(b, lines[i].node);
         ids[i] = value_text(line, "id").p;
         json_put_text(b, written, ids[i], value_text(line, "at"));
     }
@@ -62,21 +89,21 @@ static bool add_batch_times(struct admin *a, struct json_builder *b, struct json
     if (applied.error != NULL)
         return false;
     for (size_t i = 0; i < n; i++) {
-        json_put_text(b, lines[i], "replayed_at", value_text(replays.value, ids[i]));
-        json_put_text(b, lines[i], "replayed_as",
+        json_put_text(b, lines[i].node, "replayed_at", value_text(replays.value, ids[i]));
+        json_put_text(b, lines[i].node, "replayed_as",
                       value_text(json_get(applied.value, ids[i]), "task_id"));
-        json_put_text(b, lines[i], "dismissed_at", value_text(dismissals.value, ids[i]));
+        json_put_text(b, lines[i].node, "dismissed_at", value_text(dismissals.value, ids[i]));
     }
     return true;
 }
 
 // False: a->failure is set, and some or all lines lack the times.
-static bool add_action_times(struct admin *a, const struct letters *letters)
+static bool add_action_times(struct admin *a, struct json_builder *b, const struct line *lines,
+                             size_t n)
 {
-    size_t n = letters->n < letters->limit ? letters->n : letters->limit;
     for (size_t i = 0; i < n; i += TIMES_BATCH) {
         size_t batch = n - i < TIMES_BATCH ? n - i : TIMES_BATCH;
-        if (!add_batch_times(a, letters->b, letters->lines + i, batch))
+        if (!add_batch_times(a, b, lines + i, batch))
             return false;
     }
     return true;
@@ -85,14 +112,15 @@ static bool add_action_times(struct admin *a, const struct letters *letters)
 struct admin_reply admin_dlq_list(struct admin *a, const struct json_value *filter, size_t limit,
                                   bool with_times)
 {
-    struct letters letters = {.b = json_builder_new(a->arena), .limit = limit};
-    letters.lines = arena_array(a->arena, limit, sizeof(struct json_node *));
+    struct letters letters = {.arena = a->arena, .b = json_builder_new(a->arena)};
     if (!admin_resolve_times(a, &filter) || !letters_list(a, filter, keep, &letters))
         return a->failure;
+    size_t n = letters.n < limit ? letters.n : limit;
+    const struct line *newest = sorted_lines(&letters) + (letters.n - n);
     // The list itself needs only Kafka, and must work while the database is down.
-    bool times_failed = with_times && !add_action_times(a, &letters);
-    for (size_t i = letters.n < limit ? 0 : letters.n - limit; i < letters.n; i++)
-        admin_emit(a, letters.b, letters.lines[i % limit], SPAN_NULL);
+    bool times_failed = with_times && !add_action_times(a, letters.b, newest, n);
+    for (size_t i = 0; i < n; i++)
+        admin_emit(a, letters.b, newest[i].node, SPAN_NULL);
     struct admin_reply reply = admin_total(a, letters.n);
     if (times_failed)
         reply.note = span_of(a->failure.error);

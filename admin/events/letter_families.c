@@ -65,14 +65,23 @@ const struct letter_family *letter_families_find(const struct letter_families *f
     return find(families, name);
 }
 
+struct letter_position letter_position_of(const struct raw_record *record)
+{
+    return (struct letter_position){record->timestamp_ms, record->offset, record->partition};
+}
+
+int letter_compare(struct letter_position a, struct letter_position b)
+{
+    if (a.timestamp_ms != b.timestamp_ms)
+        return a.timestamp_ms < b.timestamp_ms ? -1 : 1;
+    if (a.partition != b.partition)
+        return a.partition < b.partition ? -1 : 1;
+    return (a.offset > b.offset) - (a.offset < b.offset);
+}
+
 bool letter_is_replaced(const struct letter_family *family, const struct raw_record *record)
 {
-    if (family == NULL)
-        return false;
-    if (family->timestamp_ms != record->timestamp_ms)
-        return family->timestamp_ms > record->timestamp_ms;
-    return family->partition != record->partition ? family->partition > record->partition
-                                                  : family->offset > record->offset;
+    return family != NULL && letter_compare(family->newest, letter_position_of(record)) > 0;
 }
 
 bool letter_families_add(void *families, const struct broker_record *record)
@@ -87,15 +96,12 @@ bool letter_families_add(void *families, const struct broker_record *record)
         family = arena_alloc(all->admin->arena, sizeof *family);
         *family = (struct letter_family){
             .name = arena_dup_text(all->admin->arena, span_of(letter.family)),
-            .timestamp_ms = INT64_MIN};
+            .newest = {.timestamp_ms = INT64_MIN}};
         CHECK(tsearch(family, &all->by_name, compare_names) != NULL);
     }
     family->rejected_replays++;
-    if (!letter_is_replaced(family, &letter.record)) {
-        family->timestamp_ms = record->timestamp_ms;
-        family->partition = record->partition;
-        family->offset = record->offset;
-    }
+    if (!letter_is_replaced(family, &letter.record))
+        family->newest = letter_position_of(&letter.record);
     return true;
 }
 

@@ -9,12 +9,20 @@
 // A replay names its family in this header, which its dead letter keeps.
 #define LETTER_FAMILY_HEADER "holdfast-replay-of"
 
+// Where a record of the dead-letter topic is, and when it was written.
+struct letter_position {
+    int64_t timestamp_ms, offset;
+    int32_t partition;
+};
+struct letter_position letter_position_of(const struct raw_record *record);
+// The order of dead letters: negative if `a` is older than `b`, and 0 for the same record.
+int letter_compare(struct letter_position a, struct letter_position b);
+
 // A family that has a rejected replay.
 struct letter_family {
     const char *name;
     int64_t rejected_replays;
-    int64_t timestamp_ms, offset; // of the newest of them
-    int32_t partition;
+    struct letter_position newest; // of those
 };
 
 // Set `admin`, whose arena holds the families.

@@ -53,6 +53,22 @@ def test_a_rejected_replay_replaces_its_entry(stack):
     assert newest["id"] in unmarked.stdout and "(replayed" not in unmarked.stdout and "not marked" in unmarked.stderr
 
 
+def test_a_limit_selects_the_newest_letters_of_all_partitions(stack):
+    def listed(search, *options):
+        return stack.lines("dlq", "list", "--search", search, *options)
+
+    for age, count in ("old", 24), ("new", 6):
+        stack.submit_all([{"task_id": f"aged-{age}-{n}", "handler": "jbo"} for n in range(count)])
+        wait_until(lambda age=age, count=count: len(listed(f"aged-{age}")) == count, 60, f"the {age} letters")
+    everything, newest = listed("aged-"), [letter["id"] for letter in listed("aged-new")]
+    assert len({letter["partition"] for letter in everything}) > 1
+    assert [letter["at"] for letter in everything] == sorted(letter["at"] for letter in everything)
+    assert [letter["id"] for letter in listed("aged-", "--limit", "6")] == newest
+    stack.cli("dlq", "dismiss", "--search", "aged-", "--limit", "6", "-r", "test")
+    assert [letter["id"] for letter in listed("aged-") if letter["dismissed_at"]] == newest
+    stack.cli("dlq", "dismiss", "--search", "aged-", "-r", "test")
+
+
 @pytest.mark.full
 def test_a_signal_that_waits_in_vain_again_stays_one_entry(stack):
     with psycopg.connect(stack.dsn) as db:
