@@ -2,6 +2,7 @@
 #include "admin/installation/findings_int.h"
 
 #include "base/clock.h"
+#include "pool/ingest/ownership.h"
 
 static constexpr double DELAYED_RESULT_SECONDS = 60;
 static constexpr double BRIEF_SILENCE_MS = 10000;
@@ -84,14 +85,41 @@ static void check_dead_letters(struct findings *all)
             .command = "holdfast dlq list"});
 }
 
+// The overlap for which the pods of a new database wait, before they register. Empty if there is
+// none, or if Kafka cannot tell.
+static struct overlap overlap_of_new_database(const struct findings *all)
+{
+    struct admin *a = all->admin;
+    struct overlap overlap = {};
+    if (!json_is(json_get(all->status, "lag"), JSON_NUMBER) || admin_broker(a) == nullptr)
+        return overlap;
+    const struct json_value *installation = admin_query(a, &query_installation, nullptr).value;
+    if (json_bool(json_get(installation, "is_new")) &&
+        ownership_check(a->broker, a->cfg, installation, false, all->arena, &overlap,
+                        &(struct broker_error){}) == BROKER_RETRY)
+        return (struct overlap){};
+    return overlap;
+}
+
+static void add_no_pod(struct findings *all)
+{
+    struct finding f = {SEVERITY_ERROR, "no_pod", "No pod is running.",
+                        .advice = "Start one with holdfast run. If it does not start, read its log.",
+                        .since = text_of(all->facts, "last_pod_at"), .command = "holdfast doctor",
+                        .role = ROLE_STOPS_ALL};
+    struct overlap overlap = overlap_of_new_database(all);
+    if (overlap.problem != nullptr) {
+        f.message = "No pod can start, because this database is new and its topics are not.";
+        f.cause = overlap.problem;
+        f.advice = arena_printf(all->arena, "To go on, %s.", overlap.fix);
+    }
+    findings_add(all, f);
+}
+
 static void check_pods(struct findings *all)
 {
     if (json_count(json_get(all->status, "pods")) == 0)
-        findings_add(all, (struct finding){SEVERITY_ERROR, "no_pod", "No pod is running.",
-                                           .advice = "Start one with holdfast run. If it does not "
-                                                     "start, read its log.",
-                                           .since = text_of(all->facts, "last_pod_at"),
-                                           .command = "holdfast doctor", .role = ROLE_STOPS_ALL});
+        add_no_pod(all);
     const struct json_value *outdated = json_get(all->status, "outdated_pods");
     if (json_count(outdated) > 0)
         findings_add(all, (struct finding){SEVERITY_ERROR, "outdated_pod",
@@ -125,7 +153,8 @@ static void check_pods(struct findings *all)
     if (differences.n > 0)
         findings_add(all, (struct finding){SEVERITY_WARNING, "config_differs",
                                            "Pods differ in their configuration.",
-                                           .cause = differences.p});
+                                           .cause = arena_dup_text(all->arena,
+                                                                   text_span(&differences))});
 }
 
 static void check_worker(struct findings *all, const struct json_value *worker)

@@ -73,6 +73,8 @@ def test_a_new_database_waits_for_a_stopped_installation_until_it_takes_over(sit
     assert "another installation" in second.get("/readyz?verbose")
     [(result, fix)] = overlap_of(second)
     assert result == "fail" and "topics.prefix" in fix and "holdfast failover kafka" in fix
+    status = " ".join(second.cli("status", code=None).split())
+    assert "No pod can start" in status and "has used topics.prefix" in status and "holdfast failover kafka" in status
     assert second.db.one("SELECT topics_prefix FROM @schema@.recovery") is None  # it can still be changed freely
 
     second.cli("failover", "kafka", "--reason", "replaces the first", dsn=second.boss_dsn)

@@ -68,6 +68,7 @@ def test_a_source_that_only_one_pod_has_loses_no_event(site):
         return check["result"], check["says"]
 
     assert verdict() == ("warn", "pods differ in privacy.mask: p1 against p2; sources: p1 against p2")
+    assert "privacy.mask: p1 against p2; sources: p1 against p2" in site.cli("status", config=config, code=None)
     old.terminate()
     assert old.wait(60) == 0
     assert verdict() == ("ok", "the live pods agree")
