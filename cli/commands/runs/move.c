@@ -190,6 +190,8 @@ int command_build_move(struct invocation *inv)
     bool finished = move_pages(&m, &pager, filter);
     if (!finished && pager.admin.failure.error != NULL)
         say_error(pager.admin.failure.fix, "%s", pager.admin.failure.error);
+    if (!finished && m.moved + m.left + m.skipped == 0)
+        return EXIT_CANNOT_RUN;
     (void)fprintf(invocation_flag(inv, "json") ? stderr : stdout,
                   "%s: %lld. Left behind: %lld. Not pinned to another build: %lld.\n",
                   invocation_flag(inv, "dry-run") ? "Would move" : "Moved", (long long)m.moved,

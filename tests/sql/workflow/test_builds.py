@@ -2,6 +2,8 @@
 
 import uuid
 
+import pytest
+from build_calls import Build
 from retention_calls import call
 from workflow_calls import claim, drain
 
@@ -139,3 +141,14 @@ def test_a_program_without_a_build_is_tried_on_each_pod(db):
     assert give_back(db, first, recheck=True) == "released"
     assert db.claim(first) == []
     assert give_back(db, second, recheck=True) == "waiting"
+
+
+@pytest.mark.parametrize(("silent", "live"), [("pod", ["back", "other"]), ("worker", ["back"])])
+def test_only_a_pod_that_was_silent_gives_other_builds_time_to_report(db, silent, live):
+    back, other = Build(db, "back"), Build(db, "other")
+    lapsed = "SET seen_at = now() - interval '60 s', expires_at = now() - interval '45 s'"
+    db.sql(f"UPDATE @schema@.pod_builds {lapsed}")
+    pods = [other.pod, back.pod] if silent == "pod" else [other.pod]
+    db.sql(f"UPDATE @schema@.pod_reports {lapsed} WHERE pod = ANY (%s)", pods)
+    back.report()
+    assert db.one("SELECT array_agg(build ORDER BY build) FROM @schema@.live_builds('handler')") == live

@@ -92,7 +92,9 @@ BEGIN
             OR (v_last.build, v_last.handlers, v_last.tools, v_last.pinned, v_last.rollout_service)
                IS DISTINCT FROM (w.build, w.handlers, w.tools, w.pinned, w.service);
         -- An outage that silenced this pod may have silenced the others, so they get time to report again.
-        IF v_last.expires_at < t AND v_last.expires_at > v_last.seen_at THEN
+        -- If the pod has gone on reporting, only its worker was away.
+        IF v_last.expires_at < t AND v_last.expires_at > v_last.seen_at AND NOT EXISTS (
+            SELECT FROM @schema@.pod_reports p WHERE p.pod = p_query ->> 'pod' AND p.seen_at > v_last.expires_at) THEN
             UPDATE @schema@.pod_builds SET expires_at = v_until WHERE ctid = ANY (ARRAY(
                 SELECT b.ctid FROM @schema@.pod_builds b
                  WHERE b.expires_at > v_last.seen_at AND b.expires_at < v_until AND b.expires_at > b.seen_at FOR UPDATE SKIP LOCKED));
