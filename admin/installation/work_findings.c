@@ -37,6 +37,7 @@ struct failing {
     int64_t count;
     int64_t attempts; // the most that one of them has failed in a row; 0: not known
     double seconds;   // since the first of those errors
+    bool polled;      // calls that status queries can settle
 };
 
 static bool is_of_runs(const struct failing_state *s)
@@ -79,7 +80,8 @@ static const char *predicate_of(const struct findings *all, const struct failing
     if (work->state->retried == NULL)
         return one ? work->state->one : work->state->many;
     const char *retried =
-        arena_printf(all->arena, "%s being %s", one ? "is" : "are", work->state->retried);
+        arena_printf(all->arena, "%s being %s", one ? "is" : "are",
+                     work->polled ? "polled" : work->state->retried);
     const char *extent =
         work->attempts == 0
             ? ""
@@ -136,7 +138,8 @@ static struct failing failing_of(const struct findings *all, const char *list,
                                  const struct json_value *group)
 {
     struct failing work = {.count = value_integer(group, "count"),
-                           .attempts = value_integer(group, "most_attempts")};
+                           .attempts = value_integer(group, "most_attempts"),
+                           .polled = json_bool(json_get(group, "polled"))};
     bool only_undos = value_integer(group, "undos") == work.count;
     for (const struct failing_state *s = states; s < states + COUNT_OF(states); s++)
         if (strcmp(s->list, list) == 0 && span_eq_text(value_text(group, "state"), s->state) &&
@@ -196,6 +199,7 @@ static void add_totals(struct findings *all, const struct json_value *failing)
                     span_eq_text(value_text(g.value, "state"), s->state)) {
                     f.cause = findings_error_text(all, g.value);
                     f.example = json_get(g.value, "example");
+                    work.polled = json_bool(json_get(g.value, "polled"));
                     if (value_integer(g.value, "count") >= work.count)
                         work.attempts = value_integer(g.value, "most_attempts");
                 }

@@ -31,6 +31,8 @@ const struct json_value *call_error_summary(struct admin *a, const struct json_v
         detail = span_of(
             arena_printf(a->arena, "its state %.*s is in neither state_succeeded nor state_failed",
                          SPAN_ARG(json_write(json_get(row, "unlisted_state"), a->arena))));
+    else if (span_eq_text(value_text(row, "job"), "overdue"))
+        detail = SPAN_LIT("its job has not ended within job_timeout_ms");
     else if (without_response(kind) != NULL)
         detail = span_of(without_response(kind));
     else if (json_integer(json_get(evidence, "status"), &code) && (code >= 300 || detail.n == 0))
@@ -41,6 +43,7 @@ const struct json_value *call_error_summary(struct admin *a, const struct json_v
              json_parse(value_text(evidence, "body"), NULL, a->arena, &report, &problem))
         detail = value_text(report, "detail"); // of a function
     const char *reason = span_eq_text(kind, "response")       ? "refused_after_unknown"
+                         : span_eq_text(kind, "query")        ? "poll_failed"
                          : json_bool(json_get(row, "unsent")) ? "not_sent"
                                                               : "unknown";
     const struct json_value *failure = value_with_text(a->arena, NULL, "reason", span_of(reason));
@@ -59,7 +62,8 @@ static const struct json_value *visible_call(struct admin *a, const struct json_
     if (!span_is_null(place))
         json_put_text(b, call, "failed_on", place);
     const char *subject =
-        arena_printf(a->arena, "%s %s", value_text(row, "tool_name").p, value_text(row, "state").p);
+        arena_printf(a->arena, "%s %s%s", value_text(row, "tool_name").p,
+                     value_text(row, "state").p, json_bool(json_get(row, "polled")) ? " polled" : "");
     struct span digits = failure_group(span_of(subject), error, a->arena);
     json_put_copy(b, call, "error", error);
     json_put_text(b, call, "group",

@@ -82,7 +82,8 @@ static void count_attempts(struct group *g, const struct json_value *item, struc
 {
     const struct json_value *failing = json_get(item, "failing");
     bool is_call = json_get(item, "operation_id") != NULL;
-    int64_t attempts = is_call ? (int64_t)json_number(json_get(item, "attempts")) : 0;
+    const char *tries = json_get(item, "failed_polls") != NULL ? "failed_polls" : "attempts";
+    int64_t attempts = is_call ? (int64_t)json_number(json_get(item, tries)) : 0;
     for (struct json_iter it = json_iter(json_get(failing, "places")); json_next(&it);)
         attempts += (int64_t)json_number(it.value);
     if (attempts > g->most_attempts)
@@ -139,6 +140,7 @@ static struct json_node *group_node(struct json_builder *b, const struct group *
     if (json_get(g->example, "operation_id") != NULL) {
         json_put_text(b, o, "tool", value_text(g->example, "tool_name"));
         json_put_text(b, o, "state", value_text(g->example, "state"));
+        json_put_bool(b, o, "polled", json_bool(json_get(g->example, "polled")));
         json_put_integer(b, o, "undos", g->undos);
         if (g->places[0].name != NULL)
             put_places(b, o, g);

@@ -162,6 +162,7 @@ type FailingGroup = Record<"group" | "state" | "first_at", string> & {
   error: ErrorSummary | null;
   count: number;
   places?: Record<string, number>;
+  polled?: boolean;
   undos?: number;
   example: TaskReference & { operation_id: string };
 };

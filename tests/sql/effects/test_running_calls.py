@@ -78,6 +78,38 @@ def test_five_failed_polls_in_a_row_raise_a_doubt_and_an_answer_ends_it(db):
     assert shown_as(db, one) == "running"
 
 
+def error_of(db, one):
+    return db.one("SELECT @schema@.call_error(%s, true)", one)
+
+
+def test_the_error_of_a_job_is_its_last_poll_since_the_first_that_failed(db):
+    one = job(db)
+    for status, at_work in [(500, False), (200, True), (502, False)]:
+        poll(db, one, status, at_work)
+    onset = db.one("SELECT to_jsonb(max(at)) FROM @schema@.operation_evidence")
+    for _ in range(5):
+        poll(db, one, 503, False)
+    error = error_of(db, one)
+    assert (error["polled"], error["job"], error["failed_polls"]) == (True, "polls_fail", 6)
+    assert (error["first_error_at"], error["evidence"][0]["detail"]["evidence"]["status"]) == (onset, 503)
+
+
+def test_the_error_of_an_overdue_job_begins_at_its_time_limit(db):
+    one = job(db)
+    poll(db, one, 200, True)
+    db.sql("UPDATE @schema@.tool_operations SET running_until = now()")
+    error, limit = error_of(db, one), db.one("SELECT to_jsonb(running_until) FROM @schema@.tool_operations")
+    assert (error["job"], error["first_error_at"]) == ("overdue", limit)
+
+
+def test_a_call_that_was_never_accepted_keeps_the_error_of_its_attempt(db):
+    _, [one] = planned(db, "job", capability="query", declaration={})
+    respond(db, claim(db, one)[0], 500, taken=False)
+    poll(db, one, 503, False)
+    error = error_of(db, one)
+    assert error["polled"] and "job" not in error and error["evidence"][0]["detail"]["evidence"]["status"] == 500
+
+
 @pytest.mark.parametrize("declaration,seconds", [({}, 3600), ({"job_timeout_ms": 5000000}, 5000)])
 def test_polls_do_not_extend_the_time_limit(db, declaration, seconds):
     one = job(db, declaration=declaration)

@@ -1,12 +1,38 @@
 -- What operators and the gauges see of failing work. Internal.
 
+-- job_error: the fields of call_error() for a job that its service has accepted, and that no longer counts as running.
+-- Its acceptance is no error: either its polls fail, or it has outlasted job_timeout_ms. {} for any other call.
+CREATE OR REPLACE FUNCTION @schema@.job_error(o @schema@.tool_operations, p_values boolean) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_polls    record;
+    v_accepted bigint;
+BEGIN
+    IF o.running_until IS NULL OR o.queries = 0 OR @schema@.call_is_running(o) OR @schema@.refused_a_resend(o) THEN
+        RETURN '{}';
+    ELSIF o.failed_polls < 5 THEN
+        RETURN jsonb_build_object('job', 'overdue', 'first_error_at', o.running_until);
+    END IF;
+    SELECT max(said.evidence_id + 0) FILTER (WHERE said.detail @> '{"at_work": true}') INTO v_accepted
+    FROM @schema@.operation_evidence said WHERE said.operation_id = o.operation_id AND said.kind = 'query';
+    SELECT count(*) AS n, min(said.at) AS first_at, max(said.evidence_id + 0) AS last_id INTO v_polls
+    FROM @schema@.operation_evidence said
+    WHERE said.operation_id = o.operation_id AND said.kind = 'query' AND said.evidence_id + 0 > coalesce(v_accepted, 0);
+    RETURN coalesce((SELECT jsonb_build_object('job', 'polls_fail', 'failed_polls', v_polls.n,
+                         'first_error_at', v_polls.first_at,
+                         'evidence', ARRAY[jsonb_build_object('kind', said.kind, 'detail', CASE WHEN p_values
+                                               THEN jsonb_build_object('evidence', said.detail -> 'evidence') END)])
+                     FROM @schema@.operation_evidence said
+                     WHERE said.operation_id = o.operation_id AND said.evidence_id + 0 = v_polls.last_id), '{}');
+END $$;
+
 -- call_error: the call's state and the evidence of its last attempt, in the form of operation_story() so that it is decrypted and
 -- masked alike.
 CREATE OR REPLACE FUNCTION @schema@.call_error(p_operation_id text, p_values boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('state', @schema@.call_state(o), 'is_undo', o.compensates IS NOT NULL,
-                'unsent', o.attempts = o.attempts_not_sent, 'created_at', o.created_at,
+                'unsent', o.attempts = o.attempts_not_sent, 'polled', @schema@.is_polled(o), 'created_at', o.created_at,
                 'unlisted_state', CASE WHEN p_values THEN @schema@.unlisted_state(o.operation_id) END,
                 'first_error_at', coalesce((SELECT e.at FROM @schema@.operation_evidence e
                                             WHERE e.operation_id = o.operation_id
@@ -18,6 +44,7 @@ BEGIN
                                   WHERE e.operation_id = o.operation_id
                                     AND e.kind IN ('not_sent', 'unknown', 'response', 'expired', 'lost_history', 'absent')
                                   ORDER BY e.evidence_id + 0 DESC LIMIT 1))
+                   || @schema@.job_error(o, p_values)
             FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_id);
 END $$;
 

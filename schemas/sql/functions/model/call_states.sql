@@ -24,6 +24,14 @@ BEGIN
             WHERE e.operation_id = o.operation_id AND e.kind = 'query' ORDER BY e.evidence_id DESC LIMIT 1) IS TRUE;
 END $$;
 
+-- is_polled: whether status queries can settle a call that was sent.
+CREATE OR REPLACE FUNCTION @schema@.is_polled(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN o.attempts > o.attempts_not_sent AND @schema@.has_query(o.capability, o.declaration)
+           AND NOT @schema@.lacks_query_address(o);
+END $$;
+
 -- refused_a_resend: whether the service has refused a later attempt, which says nothing about the first.
 -- note_polls() marks such a call, so that others need no lookup.
 CREATE OR REPLACE FUNCTION @schema@.refused_a_resend(o @schema@.tool_operations) RETURNS boolean
@@ -44,8 +52,7 @@ BEGIN
     RETURN CASE WHEN o.attempts = o.attempts_not_sent THEN 'resending'
                 WHEN @schema@.call_is_running(o) THEN 'accepted'
                 WHEN o.escalated_at IS NOT NULL OR @schema@.keeps_crashing(o) THEN 'needs_decision'
-                WHEN @schema@.has_query(o.capability, o.declaration) AND NOT @schema@.lacks_query_address(o)
-                    THEN 'resending'
+                WHEN @schema@.is_polled(o) THEN 'resending'
                 WHEN @schema@.refused_a_resend(o) THEN 'needs_decision'
                 WHEN o.not_before IS NOT NULL AND @schema@.may_repeat_key(o, greatest(o.not_before, now())) THEN 'resending'
                 ELSE 'needs_decision' END;

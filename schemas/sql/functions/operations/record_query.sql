@@ -58,8 +58,9 @@ BEGIN
     SELECT t, o.operation_id, o.attempts, i.owner, l.epoch, CASE i.outcome WHEN 'apply' THEN 'query' ELSE i.outcome END,
            jsonb_build_object('verb', 'record_query', 'query', i.number, 'since', o.query_since,
                               'evidence', coalesce(i.evidence, '{}'))
-      FROM unnest(p_operation_ids, p_owners, p_queries, p_evidence, v_outcomes) WITH ORDINALITY
-           AS i(operation_id, owner, number, evidence, outcome, ord)
+               || CASE WHEN i.at_work THEN '{"at_work": true}'::jsonb ELSE '{}' END
+      FROM unnest(p_operation_ids, p_owners, p_queries, p_evidence, p_at_work, v_outcomes) WITH ORDINALITY
+           AS i(operation_id, owner, number, evidence, at_work, outcome, ord)
       JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
       LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id
      WHERE i.outcome = 'late' OR (i.outcome = 'apply' AND v_repeats[i.ord] IS NOT TRUE) ORDER BY i.ord;
