@@ -277,3 +277,29 @@ def test_submit_takes_labels_and_a_delay_and_misses_the_handler(console):
         assert f"{option} must be" in console.cli(*words, option, value, code=2).stderr
     done = console.cli("submit", "--task", "nameless", "--input", '{"order": 7}', "--wait", code=1)
     assert "--handler is missing" in done.stderr and "unknown plan field" not in done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(
+    ("stop", "resume", "name", "reason"),
+    [
+        ("pauseHandler", "resumeHandler", "plan", "paused"),
+        ("pauseTool", "resumeTool", "own", "tool_paused"),
+        ("closeGate", "openGate", "", "gate"),
+    ],
+)
+def test_a_tenant_is_not_told_who_stopped_all_tenants_or_why(console, stop, resume, name, reason):
+    console.call(stop, name, {"reason": "CANARY"})
+    try:
+        plan = {"steps": [{"id": "call", "tool": "own", "request": {}}]}
+        console.submit(stop, plan, handler="plan", tenant_id="beta")
+        run = console.await_run(stop, reason, "beta")
+        paths = [OPERATIONS[one][1] for one in LISTS] + [f"/api/v1/tasks/{stop}", "/api/v1/handlers", "/api/v1/tools"]
+        urls = [f"{path}?tenant=beta" for path in paths]
+        urls += [f"/api/v1/operations/{one['operation_id']}" for one in run["operations"]]
+        for url in urls:
+            response = console.send("GET", url, token=BOTH)
+            assert response.status == 200 and "CANARY" not in response.text and "by ops" not in response.text, url
+        assert "CANARY" in console.cli("status").stdout
+    finally:
+        console.call(resume, name)
+    console.await_run(stop, "succeeded", "beta")

@@ -274,7 +274,7 @@ def test_gate_status_and_activity(stack):
     stack.call("closeGate", body={"reason": "maintenance"})
     try:
         stack.submit("gated")
-        assert "maintenance" in stack.await_run("gated", "gate")["waiting"]["message"]
+        assert stack.await_run("gated", "gate")["waiting"]["message"] == "The failover gate is closed."
         assert stack.call("getGate")["changed_by"] == "ops"
         assert "CLOSED: maintenance" in stack.cli("status").stdout
         status = stack.call("getStatus", token=VIEWER)
@@ -315,7 +315,7 @@ def test_pause_and_resume(stack, kind, name, reason):
     stack.cli(kind, "pause", "typo", "-r", "x", code=1)
     stack.cli(kind, "pause", name, "-r", "outage", "--by", "oncall")
     stack.submit(reason, PAY, handler="plan")
-    assert "paused by oncall: outage" in stack.await_run(reason, reason)["waiting"]["message"]
+    assert f"{name} is paused for all tenants" in stack.await_run(reason, reason)["waiting"]["message"]
     assert "paused by oncall: outage" in stack.cli("status").stdout
     stack.call(f"resume{kind.title()}", name)
     stack.await_run(reason, "succeeded")

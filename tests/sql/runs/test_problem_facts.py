@@ -104,11 +104,11 @@ def test_a_queue_names_the_pauses_that_hold_it(db):
     db.sql("SELECT @iface@.tool_pause('pay', true, 'ann', 'a new contract')")
     db.sql("SELECT @iface@.handler_pause('plan', true, 'bob', 'a bug')")
     assert holds(db) == {
-        "calls": "Tool pay is paused by ann: a new contract.",
-        "waits": "Handler plan is paused by bob: a bug.",
+        "calls": "Tool pay is paused for all tenants.",
+        "waits": "Handler plan is paused for all tenants.",
     }
     db.sql("SELECT @iface@.tenant_pause('default', true, 'eve', 'unpaid')")
-    assert holds(db)["waits"] == "Tenant default is paused by eve: unpaid. Handler plan is paused by bob: a bug."
+    assert holds(db)["waits"] == "Tenant default is paused by eve: unpaid. Handler plan is paused for all tenants."
 
 
 @pytest.mark.parametrize(

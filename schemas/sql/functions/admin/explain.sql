@@ -21,10 +21,12 @@ RETURN jsonb_build_object('reason', p_reason, 'message', p_message, 'advice', p_
            WHEN p_reason IN ('rate', 'max_concurrency', 'no_slot') THEN @schema@.advised('show_queues')
            WHEN p_reason IN ('no_pod', 'no_tool_pod', 'lease_expired') THEN @schema@.advised('show_status') END)));
 
--- NULL while the gate is open, and on a standby, which cannot tell.
+-- NULL while the gate is open, and on a standby, which cannot tell. A tenant is not shown the reason for which
+-- an operator closed it.
 CREATE OR REPLACE FUNCTION @schema@.explain_gate() RETURNS jsonb
 LANGUAGE sql VOLATILE AS $$
-    SELECT @schema@.wait_reason('gate', format('The failover gate is closed (%s).', g.reason),
+    SELECT @schema@.wait_reason('gate', CASE WHEN (SELECT c.gate_closed FROM @schema@.control c) THEN 'The failover gate is closed.'
+                                             ELSE format('The failover gate is closed (%s).', g.reason) END,
                                 CASE g.reason WHEN 'relay_unchecked' THEN 'It opens by itself once a pod can use the Kafka topics; run holdfast doctor.'
                                 WHEN 'other_topics' THEN 'The database may be a copy; holdfast failover kafka accepts the configured topics.'
                                 ELSE CASE WHEN @schema@.history_in_doubt() THEN 'Writes may have been lost; run holdfast failover recover.'
@@ -124,7 +126,7 @@ BEGIN
                     @schema@.explain_tenant(split_part(o.operation_id, '/', 1)),
                     @schema@.explain_pin(o.lane, 'tool', o.tool_name), CASE
         WHEN p.paused THEN @schema@.wait_reason('tool_paused',
-            concat('Tool ', o.tool_name, ' is paused', ' by ' || p.paused_by, ': ' || p.pause_reason, '.'),
+            format('Tool %s is paused for all tenants.', o.tool_name),
             'Resume it with holdfast tool resume ' || o.tool_name, @schema@.advised('resume', 'tool', o.tool_name))
         WHEN p.hold_reason = 'failing' THEN @schema@.wait_reason('tool_held',
             format('Tool %s is suspended because its calls fail. It resumes when a probe is answered.', o.tool_name),

@@ -51,7 +51,7 @@ BEGIN
             coalesce((SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = f.merged_into), 'batch:' || f.merged_into))]
         WHEN f.state <> 'waiting' THEN ARRAY['key', 'no pod has selected its key yet; if this lasts, look for followups.failed in the logs']
         WHEN (SELECT m.paused FROM @schema@.handler_limits m WHERE m.handler = f.handler)
-            THEN ARRAY['paused', format('handler %s is paused', f.handler)]
+            THEN ARRAY['paused', format('handler %s is paused for all tenants', f.handler)]
         WHEN v_holder IS NOT NULL AND (p.ordered OR p.debounce IS NOT NULL)
             THEN ARRAY['ordered', format('task %s holds %s; waiting runs ahead: %s', v_holder, v_key, v_ahead)]
         WHEN @schema@.key_slots(p, f.key) = 0
@@ -88,7 +88,7 @@ BEGIN
     SELECT x.* INTO m FROM @schema@.ready y JOIN @schema@.handler_limits x ON x.handler = y.handler WHERE y.run_id = p_run_id;
     RETURN CASE
         WHEN m.paused THEN jsonb_build_object('limit', 'paused', 'detail',
-            concat('handler ', m.handler, ' is paused', ' by ' || m.paused_by, ': ' || m.pause_reason))
+            format('handler %s is paused for all tenants', m.handler))
         WHEN @schema@.handler_slots(m, clock_timestamp()) <= 0 THEN jsonb_build_object('limit', 'max_concurrency', 'detail',
             format('handler %s is at its max_concurrency of %s', m.handler, m.max_concurrency))
         -- Tokens accrue between two claims, so a bucket that throttles is seldom exactly empty.

@@ -1,10 +1,5 @@
 -- The pauses and overrides that hold a queue, each as a sentence. Internal.
 
--- pause_sentence: p_kind is Tenant, Handler or Tool.
-CREATE OR REPLACE FUNCTION @schema@.pause_sentence(p_kind text, p_name text, p_by text, p_reason text) RETURNS text
-LANGUAGE sql STABLE
-RETURN concat(p_kind, ' ', p_name, ' is paused', ' by ' || p_by, ': ' || p_reason, '.');
-
 -- holding_override: the override of key_concurrency that admits no further run of a row of flow_keys. Its fields are
 -- NULL if there is none.
 CREATE OR REPLACE FUNCTION @schema@.holding_override(p_key uuid) RETURNS @schema@.limit_overrides
@@ -28,15 +23,15 @@ RETURN CASE WHEN o.tenant_id = '' THEN format('An override for all tenants sets 
                                               o.tenant_id, o.reason) END;
 
 -- queue_hold: everything that holds a queue of admin_queues(), or NULL. p_key is its row of flow_keys, if it has one.
+-- A tenant is not shown who paused a handler or tool, or why.
 CREATE OR REPLACE FUNCTION @schema@.queue_hold(p_kind text, p_name text, p_tenant text, p_key uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN nullif(concat_ws(' ',
-        (SELECT @schema@.pause_sentence('Tenant', p_tenant, p.paused_by, p.pause_reason)
-         FROM @schema@.tenant_pauses p WHERE p.tenant_id = p_tenant AND p.paused),
-        (SELECT @schema@.pause_sentence('Handler', p_name, m.paused_by, m.pause_reason)
+        @schema@.explain_tenant(p_tenant) ->> 'message',
+        (SELECT format('Handler %s is paused for all tenants.', p_name)
          FROM @schema@.handler_limits m WHERE p_kind = 'handler' AND m.handler = p_name AND m.paused),
-        (SELECT CASE WHEN p.paused THEN @schema@.pause_sentence('Tool', p_name, p.paused_by, p.pause_reason)
+        (SELECT CASE WHEN p.paused THEN format('Tool %s is paused for all tenants.', p_name)
                      WHEN p.held_until > now() THEN format('Tool %s is on hold (%s).', p_name, p.hold_reason)
                      WHEN p.probe_at IS NOT NULL THEN format('Tool %s is suspended because its calls fail.', p_name) END
          FROM @schema@.tool_pauses p WHERE p_kind = 'tool' AND p.tool_name = p_name),
