@@ -1,6 +1,7 @@
 #include "admin/operations/export_file_int.h"
 
 #include <csv.h>
+#include <string.h>
 
 #include "admin/statements/statement_int.h"
 
@@ -18,11 +19,12 @@ bool export_file_begin(struct export_file *file, struct span format)
     return true;
 }
 
-static void add_cell(struct text *out, struct span value)
+// A negative number begins like a formula, but is none.
+static void add_cell(struct text *out, struct span value, bool is_number)
 {
     struct text cell CLEANUP(text_free) = TEXT_EMPTY;
     for (size_t i = 0; i < value.n; i++) {
-        if (csv_starts_formula(value, i))
+        if (!is_number && csv_starts_formula(value, i))
             text_add_char(&cell, '\'');
         text_add_char(&cell, value.p[i]);
     }
@@ -38,7 +40,8 @@ bool export_file_add(struct export_file *file, const struct json_value *row, str
         const struct json_value *cell = json_get(row, file->columns[i]);
         text_add_str(&file->text, i > 0 ? "," : "");
         add_cell(&file->text,
-                 json_is(cell, JSON_STRING) ? json_text(cell) : statement_text(cell, scratch));
+                 json_is(cell, JSON_STRING) ? json_text(cell) : statement_text(cell, scratch),
+                 json_is(cell, JSON_NUMBER));
     }
     text_add_char(&file->text, '\n');
     file->n_rows++;
@@ -48,10 +51,25 @@ bool export_file_add(struct export_file *file, const struct json_value *row, str
     return file->text.n <= EXPORT_MAX_BYTES;
 }
 
+static bool is_ascii(struct span text)
+{
+    for (size_t i = 0; i < text.n; i++)
+        if ((unsigned char)text.p[i] > 0x7f)
+            return false;
+    return true;
+}
+
 struct admin_reply export_file_reply(const struct export_file *file)
 {
     struct admin_reply reply = admin_total(file->admin, file->n_rows);
-    reply.json = arena_dup(file->admin->arena, text_span(&file->text));
+    struct span text = text_span(&file->text);
+    // Without a byte-order mark, Excel reads CSV in a legacy code page.
+    struct span mark = span_of(file->as_csv && !is_ascii(text) ? "\xef\xbb\xbf" : "");
+    char *bytes = arena_alloc(file->admin->arena, mark.n + text.n + 1);
+    memcpy(bytes, mark.p, mark.n);
+    if (text.n > 0)
+        memcpy(bytes + mark.n, text.p, text.n);
+    reply.json = (struct span){bytes, mark.n + text.n};
     return reply;
 }
 

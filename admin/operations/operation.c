@@ -239,6 +239,14 @@ static void put_evidence(struct admin *a, const char *seen, struct op_act *item)
                         &item->evidence.text, &why) == SEAL_OPENED);
 }
 
+// What the task receives. SDKs report the same "reason" for a failed call without a result.
+static struct span failure_result(struct span why, struct arena *arena)
+{
+    const struct json_value *result =
+        value_with_text(arena, nullptr, "reason", SPAN_LIT("failed_final"));
+    return json_write(value_with_text(arena, result, "detail", why), arena);
+}
+
 struct admin_reply admin_op_decide(struct admin *a, const struct db_call *call, struct op_act item,
                                    const char *seen)
 {
@@ -246,6 +254,9 @@ struct admin_reply admin_op_decide(struct admin *a, const struct db_call *call, 
     if (call == &op_resolve && span_eq_text(item.verdict, "succeeded") &&
         !admin_result_fits(a, item.operation_id, item.result.text, item.remote_id, &warning))
         return a->failure;
+    if (call == &op_resolve && span_eq_text(item.verdict, "failed_final") &&
+        (span_is_null(item.result.text) || span_eq_text(item.result.text, "null")))
+        item.result.text = failure_result(item.why, a->arena);
     put_evidence(a, seen, &item);
     call = span_eq_text(item.verdict, "not_sent") ? &op_not_sent : call;
     return admin_with_warning(a, act(a, call, &item), warning);

@@ -55,7 +55,8 @@ def test_a_statement_resolves_only_what_it_proves(console, tmp_path):
     paid = console.await_run("paid", "succeeded", "outage")["operations"][0]
     assert (paid["result"], paid["remote_id"]) == ({"id": "ch_1"}, "ch_1")
     assert "statement of May (line 2 of sha256:" in json.dumps(paid["evidence"])
-    console.await_run("declined", "failed", "outage")
+    declined = console.await_run("declined", "failed", "outage")["operations"][0]
+    assert declined["result"] == {"reason": "failed_final", "detail": "outage"}
     entry = console.call("listActions")["items"][0]
     assert (entry["action"], entry["target"]["counts"]) == ("bulkResolve", {"applied": 2, "refused": 0})
 
@@ -359,3 +360,20 @@ def test_a_providers_id_is_found_and_the_archive_can_be_decrypted(console, tmp_p
     assert (run["operations"][0]["request_body"], run["operations"][0]["result"]) == ({"order": 'a "{b}'}, result)
     for damaged in (archive.read_text().replace('"v1.k1.', '"v1.k2.'), archive.read_text().replace(", ", ",\n")):
         assert "cannot be decrypted" in console.cli("decrypt", stdin=damaged, code=1).stderr
+
+
+def test_a_spreadsheet_reads_accents_and_negative_numbers(console):
+    results = {"Müller": -75.5, "text": "-75.5"}
+    lose(console, "excel", dict.fromkeys(results, {}))
+    for call in console.pages("listOperations", tenant="excel"):
+        decision = {"verdict": "succeeded", "revision": call["revision"], "evidence": "statement"}
+        console.call("resolveOperation", call["operation_id"], decision | {"result": results[call["task_id"]]})
+    search = "op", "search", "--tenant", "excel", "--csv"
+    text = console.cli(*search).stdout
+    assert text.startswith("\ufeffattempted_at,")
+    assert {row["task_id"]: row["result"] for row in csv.DictReader(io.StringIO(text))} == {
+        "Müller": "-75.5",
+        "text": "'-75.5",
+    }
+    assert console.cli(*search, "--task", "text").stdout.startswith("attempted_at,")
+    assert console.send("GET", "/api/v1/export/ledger?tenant=excel&format=jsonl").text.startswith("{")
