@@ -84,6 +84,7 @@ struct admin_reply admin_set_override(struct admin *a, const struct json_value *
         return act(a, &set_override, value_with_true(a->arena, query, "dry_run"));
     if (!admin_audit_begin(a, a->actor, "setOverride", target))
         return a->failure;
+    query = value_with_text(a->arena, query, "expect", value_text(request, "expect"));
     struct admin_reply reply = act(a, &set_override, query);
     const struct json_value *details = details_of(a, reply);
     details = value_with(a->arena, details, "replaced", json_get(reply.value, "replaced"));
@@ -99,7 +100,9 @@ struct admin_reply admin_remove_override(struct admin *a, const struct json_valu
                           "name an override either by its ID, or by its tool or handler");
     if (!admin_audit_begin(a, a->actor, "removeOverride", target))
         return a->failure;
-    struct admin_reply reply = act(a, &remove_override, target);
+    struct admin_reply reply =
+        act(a, &remove_override,
+            value_with_text(a->arena, target, "if_set_at", value_text(request, "if_set_at")));
     a->audit.details = details_of(a, reply);
     return admin_audit_end(a, reply);
 }

@@ -1,7 +1,7 @@
 // The limits of one tool or handler: what a tenant or key has left, and the overrides of operators.
 import { action, checkbox, field, readForm } from "./actions.js";
 import { localTimes } from "./advice.js";
-import { get, post, session } from "./api.js";
+import { Problem, get, post, session } from "./api.js";
 import { card, code, errorNotice, notice, small, table, time } from "./components.js";
 import { h, patch } from "./dom.js";
 import { tenantOf } from "./figures.js";
@@ -16,6 +16,7 @@ import { capitalize, count, withZone } from "./format.js";
  * @property {string | null} key_id
  * @property {number} value
  * @property {string | null} until
+ * @property {string} set_at
  * @property {string} [set_by]
  * @property {string} [reason]
  */
@@ -43,7 +44,13 @@ const scopeOf = ({ tenant_id, key_id }) => (tenant_id ? `${key_id ? "one key of 
 /** A token that is limited to some tenants can only read overrides. @type {typeof action} */
 const globalAction = (label, dialog) => !session?.tenants && action(label, dialog);
 
-/** @typedef {{replaced: string, warning: string | null}} Replacement */
+/** @typedef {{replaced: string, warning: string | null, expect?: string}} Replacement */
+
+/** The scope of the override that a form describes. @param {Record<string, unknown>} values */
+function describeScope({ tenant, key, total }) {
+  const tenants = tenant || key ? `tenant ${tenant ?? "default"}` : "all tenants";
+  return key ? `the key “${key}” of ${tenants}` : total ? `the total of ${tenants}` : tenants;
+}
 
 /** @param {Record<string, string>} target @param {Record<string, unknown>} values @returns {Promise<Replacement>} */
 const setOverride = (target, values) =>
@@ -55,23 +62,34 @@ const setOverride = (target, values) =>
  */
 function overrideDialog(target, limits, tenant, key) {
   const preview = h("div.stack", { role: "status" });
-  let latest = 0;
+  let [latest, expect] = [0, ""];
+  /** @type {(ready: boolean) => void} */
+  let enable;
+  /** Returns whether the dialog can be confirmed. */
   async function refresh() {
     const turn = ++latest;
     const { tenant, key, total } = readForm(/** @type {HTMLFormElement} */ (preview.closest("form")), ["reason", "value"]);
-    const content = await setOverride(target, { tenant, key, total, value: 0, dry_run: true, reason: "Preview" }).then(
-      ({ replaced, warning }) => [
-        h("p", {}, `The value applies instead of ${localTimes(replaced)}.`),
-        warning && notice("warn", `${capitalize(warning)}.`, "Check the spelling."),
-      ],
-      errorNotice,
-    );
-    if (turn === latest) patch(preview, content);
-    return true;
+    enable(false); // what is confirmed must be what the dialog shows
+    try {
+      const found = await setOverride(target, { tenant, key, total, value: 0, dry_run: true, reason: "Preview" });
+      if (turn !== latest) return false;
+      expect = found.expect ?? "";
+      patch(preview, [
+        h("p", {}, "For ", h("strong", {}, describeScope({ tenant, key, total })), `, the value applies instead of ${localTimes(found.replaced)}.`),
+        found.warning && notice("warn", `${capitalize(found.warning)}.`, "Check the spelling."),
+      ]);
+      enable(true);
+      return true;
+    } catch (error) {
+      if (turn === latest) patch(preview, errorNotice(error));
+      return false;
+    }
   }
+  // A key that was typed is never dropped. The preview says so if the limit has no keys.
+  const hasKey = Boolean(key) || limits.some(({ kind }) => kind !== "total_budget");
   const scope = [
     field("Tenant", "tenant", { value: tenant, maxlength: 64, oninput: refresh }, "Empty: all tenants, or the default tenant if there is a key."),
-    limits.some(({ kind }) => kind !== "total_budget") && field("Key", "key", { value: key, maxlength: 1000, oninput: refresh }, "Empty: every key."),
+    hasKey && field("Key", "key", { value: key, maxlength: 1000, oninput: refresh }, "Empty: every key."),
     limits.length > 1 && h("div", { onchange: refresh }, checkbox("Override the total", "total", "Instead of the budget for each key.")),
   ];
   return {
@@ -84,10 +102,17 @@ function overrideDialog(target, limits, tenant, key) {
       field("Until", "until", { maxlength: 64 }, "A duration such as 2h, or a time such as 2030-01-31 17:00 in your zone. Empty: until it is removed."),
       preview,
     ],
-    prepare: refresh,
+    async prepare(_, enableSubmit) {
+      enable = enableSubmit;
+      await refresh();
+      return Boolean(expect);
+    },
     async run(values) {
-      const { replaced, warning } = await setOverride(target, values);
-      return `The override is set, instead of ${localTimes(replaced)}.${warning ? ` ${capitalize(warning)}.` : ""}`;
+      const { replaced, warning } = await setOverride(target, { ...values, expect }).catch(async (error) => {
+        if (error instanceof Problem && error.status === 409) await refresh();
+        throw error;
+      });
+      return `The override is set for ${describeScope(values)}, instead of ${localTimes(replaced)}.${warning ? ` ${capitalize(warning)}.` : ""}`;
     },
   };
 }
@@ -96,9 +121,9 @@ function overrideDialog(target, limits, tenant, key) {
 const removeAction = (override) =>
   globalAction("Remove", () => ({
     title: `Remove the override for ${scopeOf(override)}`,
-    text: "A wider override applies instead, or else the declared value.",
+    text: `${KINDS[override.kind]}: ${amount(override.value)}${override.set_by ? `, set by ${override.set_by}` : ""}. A wider override applies instead, or else the declared value.`,
     confirm: "Remove",
-    run: (values) => post("/overrides/remove", { ...values, id: override.id }).then(() => "The override is removed."),
+    run: (values) => post("/overrides/remove", { ...values, id: override.id, if_set_at: override.set_at }).then(() => "The override is removed."),
   }));
 
 /** @param {Limit[]} limits */
@@ -151,5 +176,8 @@ export async function limitsCard(route, kind) {
     overrideTable([...(await withReasons(wider, target)), ...overrides.items]),
     overrides.next_cursor && h("p.note", {}, `These are the oldest ${count(LISTED)} overrides. Enter a tenant or key to find another.`),
   ];
-  return card("Limits", content, globalAction("Override", () => overrideDialog(target, limits.items, tenant, key)));
+  // The fields count as they are shown, even if they have not been applied.
+  const typed = (/** @type {string} */ name) =>
+    /** @type {HTMLInputElement} */ (document.querySelector(`[aria-label="Limits"] input[name="${name}"]`)).value.trim() || null;
+  return card("Limits", content, globalAction("Override", () => overrideDialog(target, limits.items, typed("tenant"), typed("key"))));
 }

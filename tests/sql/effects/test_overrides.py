@@ -1,10 +1,13 @@
 """Overrides of budgets and of key_concurrency."""
 
+from functools import partial
+
 import flow_calls
 import psycopg
 import pytest
 from budget_calls import BUDGET, BY_KEY, fits, left, override, pay, register, shown
 from flow_calls import claim, declare, submit, tasks
+from retention_calls import race
 from workflow_calls import call, commit
 
 
@@ -149,3 +152,34 @@ def test_an_override_of_a_handler_warns_of_a_key_without_runs(db):
     known, unknown = (override(db, 2, handler="plan", key=key) for key in "ab")
     assert (known["replaced"], known["warning"]) == ("the declared value 1", None)
     assert unknown["warning"] == "no known run of tenant default has this key"
+
+
+def expecting(db, **target):
+    return target | {"expect": override(db, 0, dry_run=True, **target)["expect"]}
+
+
+def test_an_override_needs_the_scope_and_value_of_its_preview(db):
+    register(db, BY_KEY)
+    seen = expecting(db, tool="pay", key="a")
+    assert override(db, 0, **seen | {"key": None})["outcome"] == "stale"
+    override(db, 7, tool="pay")
+    refused = override(db, 0, **seen)
+    assert refused["outcome"] == "stale" and "it is now the override 7 for all tenants" in refused["detail"]
+    for value in 8, 9:
+        seen = expecting(db, tool="pay", key="a")
+        assert [override(db, value, **seen)["outcome"] for _ in range(2)] == ["ok", "stale"]
+    assert [one["value"] for one in call(db, "admin_overrides")["items"]] == [7, 9]
+
+
+def test_one_of_two_overrides_with_the_same_preview_wins(db):
+    register(db)
+    for value in 1, 2:  # the first inserts the row
+        seen = expecting(db, tool="pay")
+        results = race(db, partial(override, value=value, **seen), partial(override, value=50, **seen))
+        assert [result["outcome"] for result in results] == ["ok", "stale"]
+
+
+def test_a_removal_spares_an_override_that_was_replaced(db):
+    register(db)
+    old, new = (override(db, value, tool="pay")["override"] for value in (1, 2))
+    assert [remove(db, id=one["id"], if_set_at=one["set_at"]) for one in (old, new)] == ["stale", "ok"]

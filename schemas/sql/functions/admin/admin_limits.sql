@@ -69,6 +69,12 @@ BEGIN
                   o.set_by);
 END $$;
 
+-- stale_override: the refusal of a change whose target does not have the value that the operator saw.
+CREATE OR REPLACE FUNCTION @schema@.stale_override(p_kind text, p_name text, p_tenant text, p_key text) RETURNS jsonb
+LANGUAGE sql STABLE
+RETURN jsonb_build_object('outcome', 'stale', 'detail',
+    'the limit has changed since it was shown; it is now ' || @schema@.replaced_limit(p_kind, p_name, p_tenant, p_key));
+
 -- unseen_target: why the tenant or key of an override may be misspelled, or NULL. p_queue is a handler's key_of().
 CREATE OR REPLACE FUNCTION @schema@.unseen_target(p_tenant text, p_key text, p_queue uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
@@ -92,8 +98,9 @@ END $$;
 --
 -- Replaces a limit with {value}, and an earlier override of the same target. It ends at {until}, or after {for_ms}, if
 -- one is given. {by, reason} are recorded. Returns {outcome, detail, override, replaced, warning}: see
--- replaced_limit() and unseen_target(). With {dry_run: true} it changes nothing, and returns no override.
--- Outcomes: ok; missing (there is no such limit); not_allowed (the limit has no keys).
+-- replaced_limit() and unseen_target(). With {dry_run: true} it changes nothing, and returns no override but expect,
+-- a code for the target and the value that applies to it. A request with that {expect} needs both to be unchanged.
+-- Outcomes: ok; missing (there is no such limit); not_allowed (the limit has no keys); stale.
 -- Errors: 22023, 25001, 54000. Locks: rows of limit_overrides.
 CREATE OR REPLACE FUNCTION @iface@.admin_set_override(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -111,6 +118,8 @@ DECLARE
     v_most  bigint;
     v_queue uuid;
     v_reply jsonb;
+    v_code  text;
+    v_held  boolean := false; -- the target has a row, which is locked
     g       record;
     o       @schema@.limit_overrides;
 BEGIN
@@ -127,11 +136,20 @@ BEGIN
         RETURN;
     END IF;
     v_queue := @schema@.key_of(g.o_tenant, p_query ->> 'handler', p_query ->> 'key');
+    IF NOT p_query @> '{"dry_run": true}' THEN
+        PERFORM FROM @schema@.limit_overrides x
+        WHERE x.kind = g.o_kind AND x.name = g.o_name AND x.tenant_id = g.o_tenant AND x.key = g.o_key FOR UPDATE;
+        v_held := FOUND;
+    END IF;
     v_reply := jsonb_build_object('outcome', 'ok',
                                   'replaced', @schema@.replaced_limit(g.o_kind, g.o_name, g.o_tenant, g.o_key),
                                   'warning', @schema@.unseen_target(g.o_tenant, g.o_key, v_queue));
+    v_code := @schema@.key_digest(jsonb_build_array(g.o_kind, g.o_name, g.o_tenant, g.o_key, v_reply -> 'replaced')::text);
     IF p_query @> '{"dry_run": true}' THEN
-        RETURN QUERY SELECT v_reply;
+        RETURN QUERY SELECT v_reply || jsonb_build_object('expect', v_code);
+        RETURN;
+    ELSIF p_query ->> 'expect' <> v_code THEN
+        RETURN QUERY SELECT @schema@.stale_override(g.o_kind, g.o_name, g.o_tenant, g.o_key);
         RETURN;
     END IF;
     INSERT INTO @schema@.limit_overrides AS x (kind, name, tenant_id, key, value, until, set_at, set_by, reason, queue,
@@ -141,7 +159,12 @@ BEGIN
     ON CONFLICT (kind, name, tenant_id, key) DO UPDATE
     SET value = excluded.value, until = excluded.until, set_at = t, set_by = excluded.set_by, reason = excluded.reason,
         queue = excluded.queue, apply_at = excluded.apply_at
+    WHERE v_held OR p_query ->> 'expect' IS NULL
     RETURNING x.* INTO o;
+    IF NOT FOUND THEN -- a concurrent request has inserted the row
+        RETURN QUERY SELECT @schema@.stale_override(g.o_kind, g.o_name, g.o_tenant, g.o_key);
+        RETURN;
+    END IF;
     -- flow_apply() deletes the ended overrides of handlers.
     DELETE FROM @schema@.limit_overrides x WHERE x.id = ANY (ARRAY(
         SELECT e.id FROM @schema@.limit_overrides e
@@ -153,7 +176,8 @@ END $$;
 -- admin_remove_override(p_query) → document                             interface; operator
 --
 -- Ends the override with this {id}, or the one for exactly this target. Returns {outcome, detail, override}.
--- Outcomes: ok; missing. Errors: 22023, 25001. Locks: one row of limit_overrides.
+-- With {if_set_at}, that must still be its set_at, because an override that replaces another keeps the ID.
+-- Outcomes: ok; missing; stale. Errors: 22023, 25001. Locks: one row of limit_overrides.
 CREATE OR REPLACE FUNCTION @iface@.admin_remove_override(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -176,6 +200,9 @@ BEGIN
     SELECT * INTO o FROM @schema@.limit_overrides x WHERE x.id = v_id AND x.until > t FOR UPDATE;
     IF NOT FOUND THEN
         RETURN QUERY SELECT jsonb_build_object('outcome', 'missing', 'detail', 'there is no such override');
+        RETURN;
+    ELSIF o.set_at <> (p_query ->> 'if_set_at')::timestamptz THEN
+        RETURN QUERY SELECT @schema@.stale_override(o.kind, o.name, o.tenant_id, o.key);
         RETURN;
     ELSIF o.kind = 'key_concurrency' THEN
         UPDATE @schema@.limit_overrides x SET until = '-infinity', apply_at = t WHERE x.id = v_id;
