@@ -438,6 +438,8 @@ static struct admin_reply preview_retry(struct admin *a, const struct json_value
     json_put_text(b, preview, "refusal", resumes_open_run ? SPAN_NULL : refusal);
     json_put_copy(b, preview, "signals", signals);
     json_put_copy(b, preview, "unsettled", json_get(facts, "unsettled"));
+    if (json_count(json_get(facts, "repeats")) > 0)
+        json_put_copy(b, preview, "repeats", json_get(facts, "repeats"));
     struct span warning = with_signal_warning(value_text(facts, "warning"),
                                               span_is_null(refusal) ? signals : NULL, a->arena);
     if (!fresh && replays)
@@ -507,6 +509,7 @@ struct admin_reply admin_retry_summary(struct admin *a, const struct json_value 
     summary = value_with_text(outer, summary, "kept",
                               report == NULL ? SPAN_LIT("{}")
                                              : json_write(json_get(report, "kept"), scratch));
+    summary = value_with(outer, summary, "repeats", json_get(preview.value, "repeats"));
     summary = value_with(outer, summary, "after_cut", after_cut_of(preview.value, outer));
     return admin_value_reply(a, OUTCOME_OK, summary);
 }

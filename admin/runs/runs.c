@@ -443,6 +443,8 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk
             json_put_copy(b, item, "refusal", json_get(reply.value, "refusal"));
             refusals++;
         }
+        if (json_count(json_get(reply.value, "repeats")) > 0)
+            json_put_copy(b, item, "repeats", json_get(reply.value, "repeats"));
         if (json_count(json_get(reply.value, "after_cut")) > 0)
             json_put_copy(b, item, "after_cut", json_get(reply.value, "after_cut"));
         if (value_text(reply.value, "warning").n > 0)

@@ -59,6 +59,16 @@ function parentsText(runs) {
   return ` ${who} the cancellation.${further || ""}`;
 }
 
+/** The succeeded calls that the retries would make again. @param {BulkRun[]} runs */
+function repeatsText(runs) {
+  /** @type {Map<string, number>} */
+  const byTool = new Map();
+  for (const [tool, calls] of runs.flatMap(({ repeats }) => Object.entries(repeats ?? {}))) byTool.set(tool, (byTool.get(tool) ?? 0) + calls);
+  const total = [...byTool.values()].reduce((sum, calls) => sum + calls, 0);
+  const tools = [...byTool].map(([tool, calls]) => `${count(calls)} to ${tool}`);
+  return total > 0 && h("strong", {}, ` This repeats ${plural(total, "succeeded call")}: ${tools.join(", ")}.`);
+}
+
 /** @param {keyof typeof PAST} verb @param {import("./filters.js").Filter} selection @returns {import("./actions.js").Dialog} */
 function bulkDialog(verb, selection) {
   const past = PAST[verb];
@@ -111,7 +121,14 @@ function bulkDialog(verb, selection) {
     const others = leftOut > 0 && !chosen().rolled_back ? ` Left out because of a rollback: ${plural(leftOut, "run")}.` : "";
     const refused = runs.filter((run) => run.refusal);
     for (const { refusal } of refused) overrides.reveal(refusal);
-    patch(text, [`${plural(runs.length - refused.length, "run")} will be ${past}.${undone}${parentsText(runs)}${others} ${rule}`, names(runs), refusals(refused)]);
+    const accepted = runs.filter((run) => !run.refusal);
+    patch(text, [
+      `${plural(accepted.length, "run")} will be ${past}.`,
+      repeatsText(accepted),
+      `${undone}${parentsText(runs)}${others} ${rule}`,
+      names(runs),
+      refusals(refused),
+    ]);
     return runs.length > 0;
   }
 

@@ -251,7 +251,7 @@ type RollbackSummary = Record<"total" | "undone" | "kept", number> & { calls: Ro
 type Rollback = RollbackSummary & Record<"by" | "reason" | "ended_at", string | null> & Pick<Run, "waiting">;
 type PreviewItem = Record<"name" | "kind" | "note", string> & { operation_id?: string; undoable?: boolean };
 type Decidable = Pick<PreviewItem, "name" | "kind" | "undoable">;
-type BulkRun = TaskReference & { followed_by?: string; next_follower?: string; undos?: number; parent?: CancelledParent; refusal?: string; after_cut?: Decidable[] };
+type BulkRun = TaskReference & { followed_by?: string; next_follower?: string; undos?: number; parent?: CancelledParent; refusal?: string; repeats?: Record<string, number>; after_cut?: Decidable[] };
 type RetryPreview = Record<"reused" | "repeated", PreviewItem[]> &
   Record<"refusal" | "warning" | "resumes", string | null> & { replays: boolean; unsettled: string[]; signals: { signal: string }[] };
 

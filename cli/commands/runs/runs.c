@@ -73,6 +73,11 @@ static void print_run(const struct invocation *inv, const struct json_value *run
     print_rollback_state(run);
     if (field_integer(run, "undos") > 0)
         printf("  (undos: %lld)", field_integer(run, "undos"));
+    for (struct json_iter it = json_iter(json_get(run, "repeats")); json_next(&it);) {
+        (void)fputs("  (repeats succeeded calls of ", stdout);
+        print_safely(stdout, it.key.p);
+        printf(": %.0f)", json_number(it.value));
+    }
     print_parent(json_get(run, "parent"));
     if (!was_applied(run))
         print_field("  refused: ", run, "outcome");

@@ -350,3 +350,19 @@ def test_any_tree_is_undone_in_reverse(db, run, seed):
     assert db.commit(item(run, "pod", finish="failed"))[0].outcome == "ok"
     rollback(db)
     assert undo_all(db) == made[::-1] and len(endings(db)) == 1
+
+
+def test_a_bulk_retry_counts_the_calls_that_it_repeats(db, run):
+    def repeats(**options):
+        return call(db, "admin_retry_facts", task="t", options={"in_bulk": True, "dry_run": True} | options)["repeats"]
+
+    tool = db.operation(effect(db, run, "pay", {})).tool_name
+    effect(db, run, "declined", {}, "failed_final")
+    below = child(db, run)
+    effect(db, below, "fee", {})
+    end(db, below, "succeeded")
+    end(db, run)
+    assert (repeats(), repeats(fresh=True)) == (None, {tool: 2})
+    db.retry(task="t", fresh=True)
+    end(db, claim(db)[0])
+    assert repeats() == {tool: 1}

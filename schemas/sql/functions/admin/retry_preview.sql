@@ -13,6 +13,26 @@ BEGIN
                 ELSE 'undone' END;
 END $$;
 
+-- repeated_calls: maps tools to the number of their succeeded calls that a retry would make again. A fresh retry repeats
+-- all of them, also in child tasks. Any retry repeats those that an earlier fresh one has not reached. Internal.
+CREATE OR REPLACE FUNCTION @schema@.repeated_calls(r @schema@.agent_runs, p_fresh boolean, p_superseded uuid[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF NOT p_fresh AND p_superseded = '{}' THEN
+        RETURN NULL;
+    END IF;
+    RETURN (SELECT jsonb_object_agg(t.tool_name, t.calls)
+            FROM (SELECT o.tool_name, count(*) AS calls
+                  FROM unnest(CASE WHEN p_fresh THEN @schema@.chain_family(r.run_id) ELSE ARRAY[r.first_run_id] END) AS c(chain),
+                       LATERAL (SELECT DISTINCT ON (x.step_id) x.tool_name, x.run_id, @schema@.effect_remains(x) AS remains
+                                FROM @schema@.operations_of_chain(c.chain) x
+                                WHERE NOT (x.compensates IS NOT NULL AND x.detached) AND NOT starts_with(x.tool_name, 'holdfast.')
+                                ORDER BY x.step_id, x.status IN ('cancelled', 'failed_final'), x.effect_version DESC,
+                                         remains DESC, x.created_at DESC) o
+                  WHERE o.remains AND (p_fresh OR o.run_id = ANY (p_superseded))
+                  GROUP BY o.tool_name) t);
+END $$;
+
 -- admin_retry_facts(p_query) → document                                 interface; worker, operator
 --
 -- What a retry of {tenant, task} or {run} would start from: {run_id, tenant_id, task_id, replays, outcome, unsettled,
@@ -21,6 +41,7 @@ END $$;
 -- stale, undone, undoing, undo_failed, failed, unsent or unsettled.
 -- Its effect is {operation_id, undoable} if it would hold new calls until the retry reaches it.
 -- refusal is retry_refusal() for {options}, and after_cut is signals_after_cut(). signals is signal_facts().
+-- repeats is repeated_calls(), in the dry run of a bulk retry.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_retry_facts(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -48,6 +69,8 @@ BEGIN
                                    WHEN @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN 'not_allowed'
                                    WHEN d.rolling_back OR d.doubt IS NOT NULL THEN 'unsettled_operations' ELSE 'created' END,
                    'unsettled', coalesce(d.doubt, '{}'),
+                   'repeats', CASE WHEN p_query @> '{"options": {"in_bulk": true, "dry_run": true}}'
+                                   THEN @schema@.repeated_calls(r, p_query @> '{"options": {"fresh": true}}', d.superseded) END,
                    'warning', @schema@.explain_reason(@schema@.retry_warning(r.run_id)),
                    'signals', @schema@.signal_facts(r.run_id),
                    'resumes', (SELECT s.run_id FROM @schema@.agent_runs s
