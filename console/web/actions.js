@@ -1,5 +1,5 @@
 // Operator actions. Each opens a dialog that asks for a reason.
-import { JsonText, Problem, isOperator, path, post, withQuery } from "./api.js";
+import { JsonText, Problem, Unanswered, isOperator, path, post, withQuery } from "./api.js";
 import { errorNotice, notice, small } from "./components.js";
 import { byId, h, patch, submitTo } from "./dom.js";
 import { capitalize } from "./format.js";
@@ -19,9 +19,15 @@ export function toast(message) {
 export const field = (label, name, attributes = {}, hint) =>
   h("label.field", {}, label, h("input", { name, autocomplete: "off", ...attributes }), small(hint));
 
+/** @param {string} label @param {Attributes} attributes @param {string} [hint] @param {string} [text] the initial one */
+const area = (label, attributes, hint, text) =>
+  h("label.field", {}, label, h("textarea", { ...attributes, rows: Math.min(10, Math.max(3, text?.split("\n").length ?? 0)), spellcheck: "false" }, text), small(hint));
+
 /** @param {string} label @param {string} name @param {string} [hint] @param {string} [text] the initial one */
-export const jsonField = (label, name, hint, text) =>
-  h("label.field", {}, `${label} (JSON)`, h("textarea", { name, rows: Math.min(10, Math.max(3, text?.split("\n").length ?? 0)), spellcheck: "false" }, text), small(hint));
+export const jsonField = (label, name, hint, text) => area(`${label} (JSON)`, { name }, hint, text);
+
+/** Several lines of text that is not JSON. @type {typeof jsonField} */
+export const linesField = (label, name, hint, text) => area(label, { name, "data-plain": true }, hint, text);
 
 /** @param {string} label @param {string} hint @param {Attributes} attributes */
 const choice = (label, hint, attributes) => h("label.choice", {}, h("input", attributes), h("span", {}, label, small(hint)));
@@ -44,10 +50,10 @@ export function readForm(form, optional = []) {
   for (const [name, entry] of new FormData(form)) {
     if (entry instanceof File) continue;
     const text = String(entry).trim();
-    const { type, required } = /** @type {HTMLInputElement} */ (form.elements.namedItem(name));
+    const { type, required, dataset } = /** @type {HTMLInputElement} */ (form.elements.namedItem(name));
     if (!text && required && !optional.includes(name)) throw new Problem(400, `The ${name} must not be blank.`);
     try {
-      if (text) values[name] = type === "textarea" ? new JsonText(text) : type === "checkbox" || text;
+      if (text) values[name] = type === "textarea" && !("plain" in dataset) ? new JsonText(text) : type === "checkbox" || text;
     } catch (error) {
       throw new Problem(400, `The ${name} is not valid JSON.`, String(error));
     }
@@ -86,10 +92,10 @@ function openDialog({ title, text, confirm, fields, danger, focusReason, prepare
       toast(await run(readForm(form), { closed: closing.signal }));
       dialog.close();
     } catch (error) {
-      if (error instanceof AlreadyArrived && dialog.open) {
-        patch(errors, notice("info", error.message, error.advice));
-        submit.hidden = true; // another press would be a new request
-      } else fail(error);
+      if (error instanceof AlreadyArrived && dialog.open) patch(errors, notice("info", error.message, error.advice));
+      else fail(error);
+      // Another press would be a new request, which the dialog does not describe any more.
+      submit.hidden = error instanceof AlreadyArrived || error instanceof Unanswered;
     }
     enable(true);
     if (dialog.open) (submit.hidden ? back : submit).focus();

@@ -1,8 +1,10 @@
 // The HTTP API client and the signed-in session.
 
 const TOKEN = "holdfast.token";
+// The same for "/" and "/index.html".
+const BASE_PATH = new URL(".", location.href).pathname;
 // Each sign-out stores a new mark, which all tabs share. A token is valid under the mark that it was entered with.
-const SIGN_OUT = `holdfast.sign-out ${location.pathname}`;
+const SIGN_OUT = `holdfast.sign-out ${BASE_PATH}`;
 const TIMEOUT_MS = 30000;
 
 export class Problem extends Error {
@@ -15,6 +17,13 @@ export class Problem extends Error {
     this.status = status;
     this.advice = advice;
     this.result = result;
+  }
+}
+
+/** An action got no response from holdfast, so it may or may not have been applied. */
+export class Unanswered extends Problem {
+  constructor() {
+    super(0, "The server does not respond.", "The action may have been applied. Go back, and check the page or the audit log before you repeat it.");
   }
 }
 
@@ -64,8 +73,8 @@ export function takeWarnings() {
   return taken;
 }
 
-/** @param {string} url @param {string} [body] */
-async function request(url, body) {
+/** @param {string} url @param {string} [body] @param {boolean} [isAction] the request changes something */
+async function request(url, body, isAction) {
   const { hash } = location;
   const token = currentToken();
   const headers = { ...(token && { Authorization: `Bearer ${token}` }), ...(body && { "Content-Type": "application/json" }) };
@@ -78,17 +87,19 @@ async function request(url, body) {
       redirect: "manual",
       signal: AbortSignal.timeout(TIMEOUT_MS),
     });
-    text = await response.text();
+    // response.text() would drop the byte-order mark of a CSV file.
+    text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(await response.arrayBuffer());
   } catch {
-    const advice = body ? "The action may have been applied; check the audit log." : "Check that holdfast serve is running.";
-    throw new Problem(0, "The server does not respond.", advice);
+    throw isAction ? new Unanswered() : new Problem(0, "The server does not respond.", "Check that holdfast serve is running.");
   }
   for (const warning of response.headers.get("Holdfast-Warning")?.split(", ") ?? [])
     if (hash === location.hash) warnings.add(decodeURIComponent(warning));
   if (response.ok) return text;
-  if (session?.by_proxy && !response.headers.get("Content-Type")?.includes("problem+json") && [0, 401, 403].includes(response.status))
+  const fromProxy = !response.headers.get("Content-Type")?.includes("problem+json");
+  if (fromProxy && session?.by_proxy && [0, 401, 403].includes(response.status))
     throw new Problem(403, "Your sign-in has expired.", "Reload the page.");
-  const problem = response.headers.get("Content-Type")?.includes("problem+json") ? JSON.parse(text) : {};
+  if (fromProxy && isAction && response.status >= 500) throw new Unanswered();
+  const problem = fromProxy ? {} : JSON.parse(text);
   throw new Problem(response.status, problem.detail ?? `The server responded with status ${response.status}.`, problem.advice, problem.result);
 }
 
@@ -99,14 +110,14 @@ export const get = async (url, parameters = {}) => JSON.parse(await request(with
 export const getExact = async (url, parameters = {}) => JSON.parse(await request(withQuery(url, parameters)), keepDigits);
 
 /** Like post(), for responses with payloads. @template T @param {string} url @param {Record<string, unknown>} body @returns {Promise<T>} */
-export const postExact = async (url, body) => JSON.parse(await request(url, JSON.stringify(body)), keepDigits);
+export const postExact = async (url, body) => JSON.parse(await request(url, JSON.stringify(body), !body.dry_run), keepDigits);
 
 /** @template [T=Result] @param {string} url @param {Record<string, unknown>} body @returns {Promise<T>} */
 export async function post(url, body) {
   const fields = Object.entries(body)
     .filter(([, value]) => value != null)
     .map(([name, value]) => `${JSON.stringify(name)}:${value instanceof JsonText ? value.text : JSON.stringify(value)}`);
-  return JSON.parse(await request(url, `{${fields.join(",")}}`));
+  return JSON.parse(await request(url, `{${fields.join(",")}}`, !body.dry_run));
 }
 
 /**
@@ -159,7 +170,7 @@ function currentToken() {
 for (const event of ["storage", "pageshow"]) addEventListener(event, currentToken);
 
 // The token is kept only in open tabs. A new tab asks the others for it.
-const tabs = new BroadcastChannel(`holdfast ${location.pathname}`);
+const tabs = new BroadcastChannel(`holdfast ${BASE_PATH}`);
 tabs.onmessage = (/** @type {MessageEvent} */ { data }) => {
   if (data.wanted && hasToken()) tabs.postMessage({ token: currentToken(), mark: signOutMark() });
   if (data.token && data.mark === signOutMark() && !hasToken()) {

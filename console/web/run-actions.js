@@ -35,7 +35,7 @@ const retryNowAction = (task, run) =>
     title: `Retry ${task.task_id} now`,
     text: "The run continues without waiting for its backoff or a new build.",
     confirm: "Retry now",
-    run: (values) => postOnce(path`/runs/${run.run_id}/retry`, values).then(() => "Resumed the run."),
+    run: (values) => postOnce(path`/runs/${run.run_id}/retry`, values, { kind: "now" }).then(() => "Resumed the run."),
   }));
 
 /** @param {Task} task @param {Run} run */
@@ -58,7 +58,7 @@ function signalAction(task, run) {
       field("Name", "name", { required: true, maxlength: 64, value: awaited.length === 1 && awaited[0] }),
       jsonField("Payload", "payload", "Optional."),
     ],
-    run: (values) => postOnce(path`/runs/${run.run_id}/signal`, values, "signal_id").then(() => "Sent the signal."),
+    run: (values) => postOnce(path`/runs/${run.run_id}/signal`, values, { field: "signal_id", kind: String(values.name) }).then(() => "Sent the signal."),
   }));
 }
 

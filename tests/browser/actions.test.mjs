@@ -133,6 +133,45 @@ describe("actions", () => {
     assert.deepEqual((await stack.api("/tasks/invoice-1")).signals.map(({ payload }) => payload), [100]);
   });
 
+  it("sends another signal after a lost response, and does not repeat the first", async () => {
+    await stack.submit("invoice-2", { wait: "never" });
+    await stack.run("invoice-2", (run) => run.waits_for);
+    await open("/runs/invoice-2", "invoice-2");
+    await press("Send signal");
+    await dialogField("Name").fill("pay");
+    await confirmAndLoseResponse("**/signal");
+    await dialogField("Name").fill("ship");
+    await confirm();
+    await press("Send signal");
+    await dialogField("Name").fill("pay");
+    await submitDialog();
+    await see("The first request had arrived", "dialog");
+    assert.deepEqual((await stack.api("/tasks/invoice-2")).signals.map(({ name }) => name).sort(), ["pay", "ship"]);
+  });
+
+  it("does not offer to confirm again if an action without an ID times out at a proxy", async () => {
+    await open("/schedules", "Schedules");
+    await press("Pause schedule payout");
+    await page.route("**/payout/pause*", (route) => route.fetch().then(() => route.fulfill({ status: 504, body: "" })), { times: 1 });
+    await submitDialog();
+    await see("The action may have been applied.", "dialog");
+    assert.deepEqual(await page.locator("dialog button:visible").allInnerTexts(), ["Back"]);
+    await press("Back");
+  });
+
+  it("counts the calls that a bulk retry repeats", async () => {
+    for (const task of ["repeat-1", "repeat-2"]) await failOnce(task, "trip");
+    await open("/failures?handler=trip", "Failures");
+    await press("Retry group");
+    await see("2 runs will be retried. Only", "dialog");
+    await dialogField("Repeat everything").check();
+    await see("This repeats 4 succeeded calls: 4 to book.", "dialog");
+    assert.match(stack.command(["bulk", "retry", "--handler", "trip", "--fresh", "--dry-run"]), /repeats succeeded calls of book: 2/);
+    await confirm();
+    for (const task of ["repeat-1", "repeat-2"]) await stack.run(task, "succeeded");
+    assert.equal(effects().length, 4);
+  });
+
   it("keeps one entry for a dead letter that is rejected again", async () => {
     await stack.api("/tasks", { task_id: "typo", handler: "ordres" });
     for (const replays of [0, 1, 2]) {
@@ -277,16 +316,40 @@ describe("actions", () => {
     assert.equal((await stack.api("/tasks/mail-1")).runs.length, 2);
   });
 
+  it("starts a task once if the response is lost, and advises no other ID", async () => {
+    for (const [task, edits] of Object.entries({ same: {}, edited: { Input: '{"n": 2}' }, moved: { Handler: "ship" } })) {
+      await open("/runs", "Runs");
+      await press("Start a task");
+      await dialogField("Handler").fill("orders");
+      await dialogField("Task ID").first().fill(`lost-${task}`);
+      await confirmAndLoseResponse("**/api/v1/tasks");
+      await stack.run(`lost-${task}`, "succeeded");
+      await press("Back");
+      await press("Start a task");
+      await see("The last request got no response.", "dialog");
+      for (const [label, value] of Object.entries({ Handler: "orders", ...edits })) await dialogField(label).fill(value);
+      await submitDialog();
+      await see(`Task lost-${task} has a run.`, "dialog");
+      assert.deepEqual(await page.locator("dialog button:visible").allInnerTexts(), ["Back"]);
+      await press("Back");
+    }
+    assert.equal((await items("/runs?search=lost-")).length, 3);
+  });
+
   it("starts a task with labels, and keeps them when it is started again", async () => {
     await open("/runs", "Runs");
     await press("Start a task");
     await dialogField("Handler").fill("orders");
-    await dialogField("Labels").fill('{"customer": "acme"}');
+    await dialogField("Labels").fill("acme");
     await dialogField("Task ID").fill("labelled");
+    await submitDialog();
+    await see("is not of the form key=value", "dialog");
+    await dialogField("Labels").fill("customer=acme\nnote=a=b, c");
     await confirm();
     await stack.run("labelled", "succeeded");
     await open("/runs/labelled", "labelled");
     await press("Start again with this input");
+    assert.deepEqual((await dialogField("Labels").inputValue()).split("\n").sort(), ["customer=acme", "note=a=b, c"]);
     await inspect(page, "start-again");
     await confirm();
     await until(async () => (await items("/runs?label=customer=acme")).length === 2);
@@ -327,6 +390,45 @@ describe("actions", () => {
     for (const text of ["tool: credit", "value: 700", "tenants: all"]) await see(text, 'tr:has-text("Remove override")');
     await see("replaced: the declared value 500", 'tr:has-text("Set override")');
     await inspect(page, "override-audit");
+  });
+
+  it("overrides the key that was typed, and refuses a change to a value that it has not shown", async () => {
+    const change = (value) => stack.api("/overrides", { tool: "credit", tenant: "eu", value, reason: "test" });
+    const values = async () => (await items("/overrides")).map(({ tenant_id, value }) => [tenant_id, value]);
+    const filter = (label) => page.locator('section[aria-label="Limits"]').getByLabel(label, { exact: true });
+    await open("/tools/credit", "credit");
+    await filter("Key").fill("acme");
+    await press("Override");
+    assert.equal(await dialogField("Key").first().inputValue(), "acme");
+    await see("has only a total for each tenant", "dialog");
+    assert.ok(await page.locator("dialog button").last().isDisabled());
+    await dialogField("Key").first().fill("");
+    await dialogField("Tenant").fill("eu");
+    await see("For tenant eu, the value applies instead of the declared value 500.", "dialog");
+    await change(600);
+    await dialogField("Value").fill("0");
+    await submitDialog();
+    await see("The limit has changed", "dialog");
+    await see("For tenant eu, the value applies instead of the override 600", "dialog");
+    await confirm();
+    await see("Incident 9", 'section[aria-label="Limits"]');
+    await press("Remove");
+    await see("Total budget: 0, set by oncall.", "dialog");
+    await change(700);
+    await submitDialog();
+    await see("it is now the override 700", "dialog");
+    await press("Back");
+    assert.deepEqual(await values(), [["eu", 700]]);
+  });
+
+  it("signs out a tab at /index.html", async () => {
+    const tab = await page.context().newPage();
+    await tab.goto(`${stack.url}/index.html#token=${TOKENS.operator}`);
+    await tab.getByRole("button", { name: "Sign out" }).waitFor();
+    await press("Sign out");
+    await tab.getByLabel("Access token").waitFor();
+    await tab.close();
+    await signIn(TOKENS.operator);
   });
 
   it("signs out a tab that shows another site", async () => {
