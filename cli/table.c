@@ -673,10 +673,11 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast op list", "find operations that need a decision"}),
      .section = "Unknown operations and dead letters"},
     {"op search", "", 0, 0, command_op_search, "list tool calls with their requests and results",
-     "Lists every call that was attempted once, newest first, and says whether it was undone.\n"
+     "Lists every call that was attempted once, and says whether it was undone. The newest call\n"
+     "comes first, or with --task, --label or --tenant possibly the calls of the newest run.\n"
      "Masks apply, and requests need an operator login. Without --task, --label or --since, the\n"
      "search reads back through the ledger until it has enough matches.",
-     OPTIONS({"tool", 0, "NAME", "only this tool"},
+     OPTIONS({"tool", 0, "NAME", "only this tool; may be repeated"},
              {"status", 0, "STATUS", "succeeded, failed, unknown, dispatching or cancelled"},
              {"tenant", 't', "NAME", "only this tenant (default: all tenants)"},
              {"task", 0, "TASK", "only this task and its child tasks"},

@@ -49,13 +49,14 @@ struct admin_reply admin_ledger(struct admin *a, const struct json_value *query)
     // One call examines a bounded slice. Continue for a while rather than return an empty page.
     int64_t deadline = clock_deadline_us(SEARCH_MS * CLOCK_MS);
     const struct json_value *calls;
-    struct span next;
+    struct span next, order;
     do {
         struct admin_reply page = admin_query(a, &query_ledger, query);
         if (page.error != NULL)
             return page;
         calls = json_get(page.value, "items");
         next = value_text(page.value, "next_cursor");
+        order = value_text(page.value, "order");
         query = value_with_text(a->arena, query, "cursor", next);
     } while (json_count(calls) == 0 && !span_is_null(next) && clock_mono_us() < deadline);
 
@@ -65,6 +66,7 @@ struct admin_reply admin_ledger(struct admin *a, const struct json_value *query)
         json_push(b, items, shown_call(a, b, it.value));
     json_put_node(b, result, "items", items);
     json_put_text(b, result, "next_cursor", next);
+    json_put_text(b, result, "order", order);
     return admin_reply(OUTCOME_OK, b, result, SPAN_NULL);
 }
 

@@ -79,6 +79,12 @@ bool filter_check_names(const struct invocation *inv, const struct config *cfg, 
 
 const struct json_value *filter_read(const struct invocation *inv, struct admin *a)
 {
+    return filter_read_with_list(inv, a, "");
+}
+
+const struct json_value *filter_read_with_list(const struct invocation *inv, struct admin *a,
+                                               const char *repeatable)
+{
     static const struct {
         const char *option, *field;
         bool repeats;
@@ -95,12 +101,12 @@ const struct json_value *filter_read(const struct invocation *inv, struct admin 
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *node = json_new_object(b);
     for (size_t i = 0; i < COUNT_OF(filters); i++) {
-        if (!filters[i].repeats && !invocation_once(inv, filters[i].option))
+        bool repeats = filters[i].repeats || strcmp(filters[i].option, repeatable) == 0;
+        if (!repeats && !invocation_once(inv, filters[i].option))
             return NULL;
         const struct json_value *values = filter_values(inv, filters[i].option, a->arena);
         if (json_count(values) > 0)
-            json_put_copy(b, node, filters[i].field,
-                          filters[i].repeats ? values : json_at(values, 0));
+            json_put_copy(b, node, filters[i].field, repeats ? values : json_at(values, 0));
     }
     if (invocation_flag(inv, "latest"))
         json_put_bool(b, node, "latest", true);

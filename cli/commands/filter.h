@@ -7,6 +7,9 @@
 // The filter as admin/ takes it, in a->arena, with ages resolved to times. NULL: an error is
 // printed, for example for a filter that was given twice.
 const struct json_value *filter_read(const struct invocation *inv, struct admin *a);
+// The same, but the option `repeatable` may also be given several times, and becomes an array.
+const struct json_value *filter_read_with_list(const struct invocation *inv, struct admin *a,
+                                               const char *repeatable);
 // The values of a repeated option, as an array in the arena.
 const struct json_value *filter_values(const struct invocation *inv, const char *option,
                                        struct arena *arena);

@@ -172,6 +172,21 @@ describe("actions", () => {
     assert.equal(effects().length, 4);
   });
 
+  it("searches the ledger for several tools, says its order, and saves CSV for Excel", async () => {
+    await stack.submit("Müller", { steps: ["stock", "payments", "credit"].map((tool) => ({ id: tool, tool, request: { cents: 0 } })) }, { handler: "plan" });
+    await stack.run("Müller", "succeeded");
+    await open("/ledger?tool=stock, payments", "Ledger");
+    await see("attempted, newest first.");
+    await rows(2);
+    const [file] = await Promise.all([page.waitForEvent("download"), press("Export CSV")]);
+    const csv = fs.readFileSync(await file.path(), "utf8");
+    assert.match(csv, /^\uFEFFattempted_at,.*(\n.*Müller.*){2}\n$/);
+    assert.equal(csv, stack.command(["op", "search", "--tool", "stock", "--tool", "payments", "--csv"]));
+    await open("/ledger?tool=credit&tool=stock&task=Müller", "Ledger");
+    await see("newest run first.");
+    await rows(2);
+  });
+
   it("keeps one entry for a dead letter that is rejected again", async () => {
     await stack.api("/tasks", { task_id: "typo", handler: "ordres" });
     for (const replays of [0, 1, 2]) {
@@ -321,7 +336,7 @@ describe("actions", () => {
       await open("/runs", "Runs");
       await press("Start a task");
       await dialogField("Handler").fill("orders");
-      await dialogField("Task ID").first().fill(`lost-${task}`);
+      await page.locator("dialog [name=task_id]").fill(`lost-${task}`);
       await confirmAndLoseResponse("**/api/v1/tasks");
       await stack.run(`lost-${task}`, "succeeded");
       await press("Back");
@@ -399,10 +414,10 @@ describe("actions", () => {
     await open("/tools/credit", "credit");
     await filter("Key").fill("acme");
     await press("Override");
-    assert.equal(await dialogField("Key").first().inputValue(), "acme");
+    assert.equal(await page.locator("dialog [name=key]").inputValue(), "acme");
     await see("has only a total for each tenant", "dialog");
     assert.ok(await page.locator("dialog button").last().isDisabled());
-    await dialogField("Key").first().fill("");
+    await page.locator("dialog [name=key]").fill("");
     await dialogField("Tenant").fill("eu");
     await see("For tenant eu, the value applies instead of the declared value 500.", "dialog");
     await change(600);

@@ -74,7 +74,7 @@ int command_op_search(struct invocation *inv)
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
-    const struct json_value *filter = filter_read(inv, &a);
+    const struct json_value *filter = filter_read_with_list(inv, &a, "tool");
     if (filter == NULL)
         return EXIT_CANNOT_RUN;
     return as_csv ? print_csv(inv, &a, filter)

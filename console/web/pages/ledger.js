@@ -3,7 +3,7 @@ import { download, getExact, path, seesPayloads } from "../api.js";
 import { callStatus } from "../calls.js";
 import { empty, here, json, link, pager, small, table, taskLink, time } from "../components.js";
 import { h } from "../dom.js";
-import { filterForm, listQuery, selectFilter, shownFilter, textFilter } from "../filters.js";
+import { filterForm, filterOf, selectFilter, shownFilter, textFilter } from "../filters.js";
 import { dateTime } from "../format.js";
 
 const VALUE_SHOWN = 100;
@@ -15,6 +15,11 @@ const STATUSES = [
   ["dispatching", "Dispatching"],
   ["cancelled", "Cancelled"],
 ];
+
+const ORDERS = { attempt: "newest first", run: "grouped by run, newest run first" };
+
+/** The field "Tool" takes names that are separated by commas. @param {import("../filters.js").Filter} filter */
+const withTools = (filter) => ({ ...filter, tool: filter.tool?.flatMap((names) => names.split(",")).map((name) => name.trim()) });
 
 const callUrl = (/** @type {string} */ id) => path`#/ledger/${id}`;
 
@@ -35,14 +40,14 @@ function labelLinks(route, call) {
 /** @param {Route} route @param {string} label @param {string} format */
 function exportButton(route, label, format) {
   const save = () =>
-    download("/export/ledger", { ...shownFilter(route), format }, `ledger.${format}`).catch((error) => toast(error.message));
+    download("/export/ledger", { ...withTools(shownFilter(route)), format }, `ledger.${format}`).catch((error) => toast(error.message));
   return h("button", { onclick: save }, label);
 }
 
 /** @param {Route} route @returns {Promise<View>} */
 export async function ledgerPage(route) {
-  /** @type {Page<LedgerCall>} */
-  const page = await getExact("/ledger", listQuery(route));
+  /** @type {Page<LedgerCall> & {order: keyof typeof ORDERS}} */
+  const page = await getExact("/ledger", { ...withTools(filterOf(route.query)), cursor: route.query.get("cursor") });
   const rows = table(page.items, {
     Call: (call) => [
       link(callUrl(call.operation_id), call.tool_name),
@@ -54,7 +59,7 @@ export async function ledgerPage(route) {
     "First attempt": (call) => time(call.attempted_at, dateTime),
   });
   const fields = [
-    textFilter(route, "Tool", "tool", { maxlength: 200, placeholder: "Any tool" }),
+    textFilter(route, "Tool", "tool", { maxlength: 1000, placeholder: "charge, refund" }),
     textFilter(route, "Label", "label", { maxlength: 400, placeholder: "customer=c-17" }),
     textFilter(route, "Task", "task", { maxlength: 200, placeholder: "Any task" }),
     textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
@@ -68,7 +73,7 @@ export async function ledgerPage(route) {
     : empty("No call matches", "A tool call appears here with its first attempt, until its run is purged.");
   return {
     title: "Ledger",
-    subtitle: ["Every tool call that was attempted, newest first.", !seesPayloads() && " Requests and results are hidden from viewers."],
+    subtitle: [`Every tool call that was attempted, ${ORDERS[page.order]}.`, !seesPayloads() && " Requests and results are hidden from viewers."],
     actions: seesPayloads() && [exportButton(route, "Export CSV", "csv"), exportButton(route, "Export JSON", "jsonl")],
     body: [h("div.card", {}, filterForm(route, fields), rows ?? nothing), pager(route, page)],
   };

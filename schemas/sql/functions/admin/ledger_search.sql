@@ -10,6 +10,11 @@ CREATE OR REPLACE FUNCTION @schema@.starts_attempt(p_kind text) RETURNS boolean
 LANGUAGE sql IMMUTABLE
 RETURN p_kind IN ('claimed', 'lost_history', 'recovered');
 
+-- ledger_wants_tool: returns whether a tool passes the filter "tool", which is a name or an array of names.
+CREATE OR REPLACE FUNCTION @schema@.ledger_wants_tool(p_query jsonb, p_tool text) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN p_query ->> 'tool' IS NULL OR p_query -> 'tool' ? p_tool;
+
 -- evidence_id_at: returns the lowest ID of the evidence from p_at on, by bisection.
 CREATE OR REPLACE FUNCTION @schema@.evidence_id_at(p_at timestamptz) RETURNS bigint
 LANGUAGE plpgsql STABLE AS $$
@@ -118,7 +123,6 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_last @schema@.tool_operations := (SELECT op FROM @schema@.tool_operations op WHERE op.operation_id = p_after);
     v_id   uuid := coalesce(@schema@.as_uuid(p_after), @schema@.as_uuid(split_part(p_after, '/', 2)));
-    v_tool text := p_query ->> 'tool';
     v_left integer := p_limit;
     v_rows integer;
     v_run  record;
@@ -131,7 +135,7 @@ BEGIN
         SELECT @schema@.page_cursor(v_run.at, op.operation_id), op.operation_id, NULL::bigint
         FROM (SELECT x.operation_id, x.created_at, x.tool_name, x.attempts FROM @schema@.tool_operations x
               WHERE x.run_id = v_run.run_id OFFSET 0) op
-        WHERE op.attempts > 0 AND op.tool_name = coalesce(v_tool, op.tool_name)
+        WHERE op.attempts > 0 AND @schema@.ledger_wants_tool(p_query, op.tool_name)
           AND (v_run.run_id IS DISTINCT FROM v_last.run_id
                OR (op.created_at, op.operation_id) < (v_last.created_at, v_last.operation_id))
         ORDER BY op.created_at DESC, op.operation_id DESC LIMIT v_left;
@@ -193,7 +197,8 @@ DECLARE
     v_report jsonb;
 BEGIN
     SELECT * INTO o FROM @schema@.tool_operations op WHERE op.operation_id = p_operation_id;
-    IF NOT FOUND OR o.tool_name <> p_query ->> 'tool' OR o.attempts = 0 OR starts_with(o.tool_name, 'holdfast.') THEN
+    IF NOT FOUND OR NOT @schema@.ledger_wants_tool(p_query, o.tool_name) OR o.attempts = 0
+       OR starts_with(o.tool_name, 'holdfast.') THEN
         RETURN NULL;
     END IF;
     -- A range, so that only the index by operation has this order.
@@ -235,7 +240,8 @@ END $$;
 
 -- admin_ledger(p_query) → document                                      interface; worker, operator, viewer
 --
--- One page of attempted calls, newest first: {items, next_cursor}. Filters: tool, status (also "failed"), tenant, task
+-- One page of attempted calls: {items, next_cursor, order}. order says what comes first, the newest "attempt" or the
+-- calls of the newest "run". Filters: tool (one or an array), status (also "failed"), tenant, task
 -- (with its children), build (see call_touched_by),
 -- label (["key=value" or "key"]), since and until (of the first attempt). request and result are
 -- JSON text as stored. Only an operator gets requests, and a viewer gets no results. A call examines a bounded number
@@ -297,5 +303,6 @@ BEGIN
         END IF;
         v_page := @schema@.page_request(p_query || jsonb_build_object('cursor', v_cursor), NULL);
     END LOOP;
-    RETURN QUERY SELECT jsonb_build_object('items', to_jsonb(v_items), 'next_cursor', v_cursor);
+    RETURN QUERY SELECT jsonb_build_object('items', to_jsonb(v_items), 'next_cursor', v_cursor,
+                                           'order', CASE WHEN v_by_run THEN 'run' ELSE 'attempt' END);
 END $$;
