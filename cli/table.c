@@ -458,8 +458,8 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast build promote agents v42", "finish a rollout"})},
     {"build move", "SERVICE BUILD [APP]", 2, 3, command_build_move,
      "pin runs to another build that can replay them (operator)",
-     "Needs a filter, and the code of BUILD: APP, or the configured workers and handlers, as for\n"
-     "holdfast replay. A run that diverges or is executing stays, and the exit code is then 1.",
+     "Needs a filter, and the code of BUILD: APP, or the configured workers and handlers, as\n"
+     "for holdfast replay. A run that diverges or is executing stays, and the exit code is then 1.",
      OPTIONS(OPTIONS_RUNS, {"run", 0, "RUN", "only this run; may be repeated"},
              {"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
              {"no-replay", 0, NULL, "move without the check, as for a handler without flow.h"},
