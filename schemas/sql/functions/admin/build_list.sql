@@ -103,7 +103,7 @@ BEGIN
         SELECT s.service, w.run_id, w.kind, w.refused_by,
                CASE WHEN w.pin IS NULL THEN ARRAY(SELECT unnest(s.builds) EXCEPT SELECT unnest(w.refused_by))
                     ELSE ARRAY[w.pin] END AS takers
-        FROM @schema@.open_work() w JOIN served s ON s.kind = w.kind AND s.name = w.name
+        FROM @schema@.open_build_work() w JOIN served s ON s.kind = w.kind AND s.name = w.name
     ), counted AS (
         SELECT w.service, w.run_id, bool_or(cardinality(w.takers) = 1) AS needed,
                CASE WHEN cardinality(w.takers) = 1 THEN w.takers[1]

@@ -1,7 +1,7 @@
 -- The open runs that need each build. Internal.
 
--- open_work: the open runs and the open calls, with their refusals and pins. It reads all of them.
-CREATE OR REPLACE FUNCTION @schema@.open_work()
+-- open_build_work: the open runs and the open calls, with their refusals and pins. It reads all of them.
+CREATE OR REPLACE FUNCTION @schema@.open_build_work()
 RETURNS TABLE (kind text, name text, run_id uuid, refused_by text[], pin text)
 LANGUAGE sql STABLE AS $$
     SELECT 'handler', r.handler, r.run_id, l.refused_by, @schema@.pin_of(r.lane)

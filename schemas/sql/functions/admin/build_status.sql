@@ -14,7 +14,7 @@ LANGUAGE sql STABLE AS $$
         SELECT x.run_id, CASE WHEN x.pin IS NULL THEN ARRAY(SELECT unnest(s.builds) EXCEPT SELECT unnest(x.refused_by))
                               ELSE ARRAY[x.pin] END AS takers,
                CASE WHEN kind = 'handler' THEN @schema@.run_build(x.run_id, 'infinity', x.refused_by) END AS last
-          FROM @schema@.open_work() x
+          FROM @schema@.open_build_work() x
           JOIN served s USING (kind, name)
          WHERE p_compare AND (SELECT count(*) FROM builds) > 1)
     SELECT coalesce(jsonb_agg(jsonb_build_object('build', b.build, 'pods', b.pods, 'needed_by', n.needed_by, 'last_ran', n.last_ran,

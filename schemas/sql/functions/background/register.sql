@@ -20,7 +20,7 @@ SET lock_timeout = '2s'
 SET plan_cache_mode = force_generic_plan
 AS $$
 DECLARE
-    v_max_names constant integer := 10001; -- CONFIG_MAX_NAMES, and the built-in handler
+    v_max_names constant integer := 10002; -- CONFIG_MAX_NAMES, and the two built-in handlers
     v_before text[];
     v_max    integer;
     t        timestamptz;
