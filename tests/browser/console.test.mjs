@@ -199,7 +199,7 @@ describe("web console", () => {
     await page.reload();
     await rows(2);
     assert.equal(await page.getByLabel("Label").inputValue(), "region=eu");
-    assert.equal(await page.locator("form.filters [name]:visible").count(), 17);
+    assert.equal(await page.locator("form.filters [name]:visible").count(), 18);
     await inspect(page, "filters");
     await press("Retry all matching");
     await see("2 runs will be retried", "dialog");

@@ -27,7 +27,7 @@ COMMANDS = """status, doctor, disk, queues, list, failures --ended-since 1h, sho
 COMMANDS_BY_ROUTE = """serve run submit cancel retry signal rollback state mailbox handler tenant tool schedule approval op
     skip entity limit"""
 # Also op find, op export and an exact status.
-COMMANDS_THAT_SCAN = "bulk replay purge rekey failover export"
+COMMANDS_THAT_SCAN = "build bulk replay purge rekey failover export"
 COMMANDS_WITHOUT_RUNS = "init up tail dlq migrate topics config decrypt drill man docs completion service"
 # Rare repairs, and routes that read only Kafka.
 OTHER_ROUTES = """getDeadLetter replayDeadLetter dismissDeadLetter
