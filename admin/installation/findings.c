@@ -103,9 +103,13 @@ static struct overlap overlap_of_new_database(const struct findings *all)
 
 static void add_no_pod(struct findings *all)
 {
-    struct finding f = {SEVERITY_ERROR, "no_pod", "No pod is running.",
-                        .advice = "Start one with holdfast run. If it does not start, read its log.",
-                        .since = text_of(all->facts, "last_pod_at"), .command = "holdfast doctor",
+    struct finding f = {SEVERITY_ERROR,
+                        "no_pod",
+                        "No pod is running.",
+                        .advice =
+                            "Start one with holdfast run. If it does not start, read its log.",
+                        .since = text_of(all->facts, "last_pod_at"),
+                        .command = "holdfast doctor",
                         .role = ROLE_STOPS_ALL};
     struct overlap overlap = overlap_of_new_database(all);
     if (overlap.problem != nullptr) {
@@ -151,10 +155,10 @@ static void check_pods(struct findings *all)
                       findings_joined(all, pods.value));
     }
     if (differences.n > 0)
-        findings_add(all, (struct finding){SEVERITY_WARNING, "config_differs",
-                                           "Pods differ in their configuration.",
-                                           .cause = arena_dup_text(all->arena,
-                                                                   text_span(&differences))});
+        findings_add(
+            all, (struct finding){SEVERITY_WARNING, "config_differs",
+                                  "Pods differ in their configuration.",
+                                  .cause = arena_dup_text(all->arena, text_span(&differences))});
 }
 
 static void check_worker(struct findings *all, const struct json_value *worker)

@@ -79,9 +79,8 @@ static const char *predicate_of(const struct findings *all, const struct failing
     bool one = work->count == 1;
     if (work->state->retried == NULL)
         return one ? work->state->one : work->state->many;
-    const char *retried =
-        arena_printf(all->arena, "%s being %s", one ? "is" : "are",
-                     work->polled ? "polled" : work->state->retried);
+    const char *retried = arena_printf(all->arena, "%s being %s", one ? "is" : "are",
+                                       work->polled ? "polled" : work->state->retried);
     const char *extent =
         work->attempts == 0
             ? ""

@@ -13,17 +13,21 @@ static const struct section {
     bool polled;
 } sections[] = {
     {"calls", "needs_decision", "Calls that need a decision",
-     "check the service, then bulk resolve --group ID with --succeeded, --failed or --not-sent", false},
+     "check the service, then bulk resolve --group ID with --succeeded, --failed or --not-sent",
+     false},
     {"runs", "blocked", "Runs that wait for a fix", "deploy one, or bulk retry --group ID", false},
     {"calls", "resending", "Calls that are being resent", "tool resume NAME tries them now", false},
-    {"calls", "resending", "Calls that are being polled", "op list, then op show ID for the answers", true},
-    {"runs", "retrying", "Runs that are being retried", "bulk retry --group ID tries them now", false},
+    {"calls", "resending", "Calls that are being polled",
+     "op list, then op show ID for the answers", true},
+    {"runs", "retrying", "Runs that are being retried", "bulk retry --group ID tries them now",
+     false},
 };
 
 static bool is_in(const struct section *s, const struct json_value *group)
 {
     return span_eq_text(value_text(group, "state"), s->state) &&
-           (strcmp(s->state, "resending") != 0 || json_bool(json_get(group, "polled")) == s->polled);
+           (strcmp(s->state, "resending") != 0 ||
+            json_bool(json_get(group, "polled")) == s->polled);
 }
 
 void print_run_error(FILE *out, const struct json_value *error)
@@ -54,11 +58,11 @@ void print_new_errors(void *opaque, const struct json_value *failing, struct spa
     for (const struct section *s = sections; s < sections + COUNT_OF(sections); s++)
         for (struct json_iter it = json_iter(json_get(failing, s->list)); json_next(&it);) {
             struct span id = value_text(it.value, "group");
-            if (!is_in(s, it.value) ||
-                memmem(text_span(printed).p, printed->n, id.p, id.n) != NULL)
+            if (!is_in(s, it.value) || memmem(text_span(printed).p, printed->n, id.p, id.n) != NULL)
                 continue;
             text_add_span(printed, id);
-            (void)fprintf(stderr, "holdfast: %s (%s): ", subject_of(it.value), s->polled ? "polling" : s->state);
+            (void)fprintf(stderr, "holdfast: %s (%s): ", subject_of(it.value),
+                          s->polled ? "polling" : s->state);
             print_run_error(stderr, json_get(it.value, "error"));
             (void)fputc('\n', stderr);
         }
