@@ -183,8 +183,8 @@ bool admin_read_letter(struct admin *a, struct span id, struct stored_letter *re
     const struct letter_family *family = letter_families_find(&families, ret->family);
     ret->rejected_replays = family != NULL ? family->rejected_replays : 0;
     if (family != NULL && letter_is_replaced(family, &ret->record))
-        ret->replaced_by =
-            arena_printf(a->arena, "%d:%lld", family->newest.partition, (long long)family->newest.offset);
+        ret->replaced_by = arena_printf(a->arena, "%d:%lld", family->newest.partition,
+                                        (long long)family->newest.offset);
     ret->parsed = envelope_object(ret->record.value, a->arena);
     // Masks must also reach an input that was sent as a string.
     const struct json_value *input = envelope_object(value_text(ret->parsed, "input"), a->arena);
