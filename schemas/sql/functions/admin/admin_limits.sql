@@ -144,7 +144,8 @@ BEGIN
     v_reply := jsonb_build_object('outcome', 'ok',
                                   'replaced', @schema@.replaced_limit(g.o_kind, g.o_name, g.o_tenant, g.o_key),
                                   'warning', @schema@.unseen_target(g.o_tenant, g.o_key, v_queue));
-    v_code := @schema@.key_digest(jsonb_build_array(g.o_kind, g.o_name, g.o_tenant, g.o_key, v_reply -> 'replaced')::text);
+    v_code := @schema@.key_digest(
+        jsonb_build_array(g.o_kind, g.o_name, g.o_tenant, g.o_key, v_reply -> 'replaced')::text);
     IF p_query @> '{"dry_run": true}' THEN
         RETURN QUERY SELECT v_reply || jsonb_build_object('expect', v_code);
         RETURN;

@@ -25,7 +25,8 @@ RETURN jsonb_build_object('reason', p_reason, 'message', p_message, 'advice', p_
 -- an operator closed it.
 CREATE OR REPLACE FUNCTION @schema@.explain_gate() RETURNS jsonb
 LANGUAGE sql VOLATILE AS $$
-    SELECT @schema@.wait_reason('gate', CASE WHEN (SELECT c.gate_closed FROM @schema@.control c) THEN 'The failover gate is closed.'
+    SELECT @schema@.wait_reason('gate', CASE WHEN (SELECT c.gate_closed FROM @schema@.control c)
+                                             THEN 'The failover gate is closed.'
                                              ELSE format('The failover gate is closed (%s).', g.reason) END,
                                 CASE g.reason WHEN 'relay_unchecked' THEN 'It opens by itself once a pod can use the Kafka topics; run holdfast doctor.'
                                 WHEN 'other_topics' THEN 'The database may be a copy; holdfast failover kafka accepts the configured topics.'

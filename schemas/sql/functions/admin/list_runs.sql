@@ -174,7 +174,8 @@ END $$;
 -- admin_runs(p_query) → document                                        interface; worker, operator, viewer
 --
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, tenant, task, search,
--- build (see run_touched_by), last_build (it executed them last), pinned (the open runs that are pinned to this build), label
+-- build (see run_touched_by), last_build (it executed them last),
+-- pinned (the open runs that are pinned to this build), label
 -- (["key=value" or "key"]), run ([IDs]), key, stopped, failing (with below: of that run and its descendants),
 -- tool (see has_unsuccessful_call), parent (a run ID), children, executing, order ("oldest" reverses it),
 -- since, until, ended_since, last_only, continued, bulk (bulk.sql), rollback_blocked, rolled_back (false in a

@@ -60,11 +60,13 @@ BEGIN
     ELSIF p_query ? 'tenants_of' THEN
         RETURN QUERY
         SELECT jsonb_build_object('tenants', (SELECT g.declaration -> 'tenants' FROM @schema@.registry g
-                                               WHERE g.kind = p_query ->> 'kind' AND g.name = p_query ->> 'tenants_of'));
+                                               WHERE g.kind = p_query ->> 'kind'
+                                                 AND g.name = p_query ->> 'tenants_of'));
         RETURN;
     ELSIF p_query ? 'tool' THEN
         RETURN QUERY
-        SELECT jsonb_build_object('declaration', (SELECT g.declaration - 'result_schema' - 'tenants' FROM @schema@.registry g
+        SELECT jsonb_build_object('declaration', (SELECT g.declaration - 'result_schema' - 'tenants'
+                                                    FROM @schema@.registry g
                                                    WHERE g.kind = 'tool' AND g.name = p_query ->> 'tool'));
         RETURN;
     END IF;

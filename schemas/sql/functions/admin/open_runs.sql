@@ -93,7 +93,8 @@ BEGIN
               AND coalesce(o.undo_state, 'due') = 'due');
 END $$;
 
--- stored_undos: the oldest 200 unsent undos of a chain whose stored requests have up to 64 kB, and no references. Internal.
+-- stored_undos: the oldest 200 unsent undos of a chain whose stored requests have up to 64 kB, and no
+-- references. Internal.
 CREATE OR REPLACE FUNCTION @schema@.stored_undos(p_chain uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN

@@ -13,9 +13,11 @@ BEGIN
                 ELSE 'undone' END;
 END $$;
 
--- repeated_calls: maps tools to the number of their succeeded calls that a retry would make again. A fresh retry repeats
--- all of them, also in child tasks. Any retry repeats those that an earlier fresh one has not reached. Internal.
-CREATE OR REPLACE FUNCTION @schema@.repeated_calls(r @schema@.agent_runs, p_fresh boolean, p_superseded uuid[]) RETURNS jsonb
+-- repeated_calls: maps tools to the number of their succeeded calls that a retry would make again. A fresh retry
+-- repeats all of them, also in child tasks. Any retry repeats those that an earlier fresh one has not reached.
+-- Internal.
+CREATE OR REPLACE FUNCTION @schema@.repeated_calls(r @schema@.agent_runs, p_fresh boolean, p_superseded uuid[])
+RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF NOT p_fresh AND p_superseded = '{}' THEN
